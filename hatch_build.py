@@ -39,7 +39,7 @@ def _git(source: Path, *arguments: str) -> str:
     command = ["git", "--no-optional-locks", "--work-tree=.", *arguments]
     try:
         return subprocess.check_output(command, cwd=source, text=True, errors="replace")
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         return ""
 
 

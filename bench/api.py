@@ -98,11 +98,11 @@ def _mixed(number: int) -> str:
     return _status(number) if number % 2 else _config(number)
 
 
-async def _rate(clients: list["_Client"], path: Callable[[int], str]) -> float:
+async def _rate(clients: list[_Client], path: Callable[[int], str]) -> float:
     """Return how many requests a second all clients together get answered."""
     began, done = time.perf_counter(), 0
 
-    async def ask(client: "_Client", first: int) -> None:
+    async def ask(client: _Client, first: int) -> None:
         nonlocal done
         number = first
         while time.perf_counter() - began < SECONDS:

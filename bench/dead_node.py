@@ -10,9 +10,7 @@ import tempfile
 from collections.abc import Sequence
 from contextlib import nullcontext
 from pathlib import Path
-from typing import Any
-
-from typing_extensions import override
+from typing import Any, override
 
 from pvesim import cluster_spec
 from pvesim.accidents import commands

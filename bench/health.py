@@ -16,9 +16,7 @@ from dataclasses import asdict, dataclass, replace
 from datetime import timedelta
 from multiprocessing.connection import Connection
 from statistics import quantiles
-from typing import Any
-
-from typing_extensions import override
+from typing import Any, override
 
 from qlop.cycle.observer.health.monitor import HealthMonitor
 from qlop.cycle.observer.health.network import NetworkProber

@@ -8,9 +8,7 @@ from contextlib import closing, contextmanager, suppress
 from functools import partial
 from multiprocessing.connection import Connection
 from pathlib import Path
-from typing import Any
-
-from typing_extensions import override
+from typing import Any, override
 
 ADDRESS = "127.0.0.1"
 TEXT = "Welcome"

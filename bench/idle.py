@@ -7,9 +7,7 @@ import time
 from collections.abc import Awaitable, Callable
 from dataclasses import asdict, dataclass
 from statistics import median
-from typing import Any
-
-from typing_extensions import override
+from typing import Any, override
 
 from bench import serve, worlds
 from qlop.adapters.pve.calls import read_calls

@@ -7,9 +7,7 @@ import asyncio
 import statistics
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
-from typing import Any
-
-from typing_extensions import override
+from typing import Any, override
 
 from pvesim import cluster_spec
 from pvesim.backup import archives
@@ -68,7 +66,7 @@ class _Trial(stage.StoryRun):
     """Causes a fault, and does the work of the person. Each recovery returns when it began."""
 
     with_qlop: bool
-    recovery: "Recovery"
+    recovery: Recovery
     took_s: float
 
     async def reboot_node(self) -> float:

@@ -6,9 +6,7 @@ The daemon's clock skips idle time, but counts CPU time. So it shows delays as a
 import asyncio
 import gc
 import time
-from typing import Any, NamedTuple
-
-from typing_extensions import override
+from typing import Any, NamedTuple, override
 
 from qlop.cli.start import DAEMON_GC_THRESHOLD
 from qlop.cycle.controller.background import in_background

@@ -26,7 +26,7 @@ def build(checkout: Path, work: Path) -> None:
 def _has_commit(checkout: Path) -> bool:
     try:
         return (checkout / ".git").exists() and bool(_git(checkout, "rev-parse", "HEAD"))
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         return False
 
 

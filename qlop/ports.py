@@ -10,10 +10,8 @@ from contextlib import AbstractAsyncContextManager
 from dataclasses import field
 from datetime import datetime, timedelta
 from enum import Enum
-from typing import Protocol
+from typing import Protocol, override
 from urllib.parse import quote
-
-from typing_extensions import override
 
 from qlop.model.desired.manifest_edit import BulkEditor, Editor, WriteError
 from qlop.model.features.firewall import ProbePath

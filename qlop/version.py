@@ -43,7 +43,7 @@ def _read(*path: str) -> str:
     try:
         with open(os.path.join(*path), "rb") as file:
             return os.fsdecode(file.read()).strip()
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return ""
 
 

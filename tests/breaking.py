@@ -10,8 +10,7 @@ import sys
 from collections.abc import Sequence
 from dataclasses import dataclass
 from types import CodeType, ModuleType
-
-from typing_extensions import override
+from typing import override
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from qlop.model.status.guest_names import Named
 
 
-def found_in(seen: "CycleResult", text: str) -> "Named":
+def found_in(seen: CycleResult, text: str) -> Named:
     """Return the guest or service that ``text`` names in a cluster that was read.
 
     Raises:
@@ -51,7 +51,7 @@ def only_guest(name: str, guests: Sequence[str]) -> str:
     return guests[0]
 
 
-def guest_in(seen: "CycleResult", text: str) -> str:
+def guest_in(seen: CycleResult, text: str) -> str:
     """Return the guest that ``text`` names in a cluster that was read, also by its service."""
     name = found_in(seen, text).name
     guests = seen.inputs.desired.guests.values() if seen.inputs is not None else ()
@@ -100,7 +100,7 @@ def if_possible(text: str, config: Path | None, overrides: list[str] | None) -> 
 
     try:
         seen, _ = read_cluster.read(options.settings_of(config, overrides))
-    except (SettingsError, PortError):
+    except SettingsError, PortError:
         return text
     return found_in(seen, text).name
 

@@ -1,7 +1,7 @@
 """The option ``--tag``: choose guests by their tags in PVE, and name them before a command acts."""
 
 from collections.abc import Callable, Collection, Iterable, Sequence
-from typing import TYPE_CHECKING, Annotated, TypeVar
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -15,7 +15,6 @@ if TYPE_CHECKING:  # The rows are slow to import, and most calls have no --tag.
     from qlop.cycle.command_rules.tally import Tally
     from qlop.reporting.render.status.guest_rows import GuestRow
 
-Made = TypeVar("Made")
 
 Tags = Annotated[
     list[str] | None,
@@ -38,7 +37,7 @@ def require_either(name: object, tags: Sequence[str] | None) -> None:
         raise typer.BadParameter("give either NAME or --tag")
 
 
-def all_guests(tags: Sequence[str], given: "OrderOptions") -> "TagChoice":
+def all_guests(tags: Sequence[str], given: OrderOptions) -> TagChoice:
     """Return the guests with one of the tags, and name them on standard error.
 
     Raises:
@@ -49,11 +48,11 @@ def all_guests(tags: Sequence[str], given: "OrderOptions") -> "TagChoice":
 
 def managed_guests(
     tags: Sequence[str],
-    given: "OrderOptions",
+    given: OrderOptions,
     *,
     retired: Collection[str],
     with_health: bool = False,
-) -> "TagChoice":
+) -> TagChoice:
     """Do the same for a command that changes guests. ``retired`` is ``State.orphans``."""
     from qlop.cycle.command_rules import tag_choice
 
@@ -61,9 +60,7 @@ def managed_guests(
     return _named(tag_choice.only_managed(choice, retired))
 
 
-def _choose(
-    tags: Sequence[str], given: "OrderOptions", *, with_health: bool = False
-) -> "TagChoice":
+def _choose(tags: Sequence[str], given: OrderOptions, *, with_health: bool = False) -> TagChoice:
     from qlop.cli.read_table import read_table
     from qlop.cycle.command_rules import tag_choice
 
@@ -71,14 +68,14 @@ def _choose(
     return tag_choice.choose(table, tags)
 
 
-def _named(choice: "TagChoice") -> "TagChoice":
+def _named(choice: TagChoice) -> TagChoice:
     terminal.show_on_stderr(map(line, choice.named()))
     return choice
 
 
-def for_each(
-    choice: "TagChoice", act: Callable[["GuestRow"], Iterable[Made]]
-) -> tuple[list[Made], "Tally"]:
+def for_each[Made](
+    choice: TagChoice, act: Callable[[GuestRow], Iterable[Made]]
+) -> tuple[list[Made], Tally]:
     """Return the orders that ``act`` makes for all guests, and the result for each guest so far.
 
     A guest that is refused does not stop the others. Its error is shown.
@@ -101,7 +98,7 @@ def for_each(
     return orders, tally
 
 
-def _show_refusals(refusals: Sequence[tuple["GuestRow", CommandError]]) -> None:
+def _show_refusals(refusals: Sequence[tuple[GuestRow, CommandError]]) -> None:
     """Show each error once with its guests, and each remedy once below its errors."""
     from qlop.cycle.command_rules.tag_choice import labels_of
 

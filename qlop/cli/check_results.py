@@ -49,7 +49,7 @@ async def read(
         shown = of_daemon.get(vmid, ())
         if [state.check for state in health.checks] != [state.get("check") for state in shown]:
             shown = [{} for _ in health.checks]  # No daemon runs these checks.
-        healths[vmid] = health_of(tuple(map(_result, health.checks, shown)))
+        healths[vmid] = health_of(tuple(map(_result, health.checks, shown, strict=True)))
     return healths
 
 

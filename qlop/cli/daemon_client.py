@@ -120,7 +120,7 @@ def _exchange(
         status, content = local_socket.request(
             socket, f"{method} {target}?as=lines", body, timeout_s
         )
-    except (FileNotFoundError, ConnectionRefusedError, NotADirectoryError):
+    except FileNotFoundError, ConnectionRefusedError, NotADirectoryError:
         return None
     except PermissionError as error:
         return Refusal(message=_no_access(socket, error))
@@ -136,7 +136,7 @@ def _exchange(
     try:
         reply = json.loads(content)
         return DaemonReply(document=reply["document"], lines=line.parse(reply["lines"]))
-    except (ValueError, TypeError, KeyError):
+    except ValueError, TypeError, KeyError:
         return Refusal(
             message=f"The program that answers at {socket} is not a daemon of this version of qlop"
         )

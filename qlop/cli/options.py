@@ -112,7 +112,7 @@ def with_grouped_options(command: Callable[..., int]) -> Callable[..., int]:
     return call
 
 
-def settings_of(config: Path | None, overrides: list[str] | None) -> "Settings":
+def settings_of(config: Path | None, overrides: list[str] | None) -> Settings:
     """Return the settings, and print warnings about them.
 
     Raises:

@@ -177,7 +177,7 @@ def claimed_author() -> str:
     """
     try:
         user = os.environ.get("SUDO_USER") or getpass.getuser()
-    except (KeyError, OSError):
+    except KeyError, OSError:
         user = f"uid {os.getuid()}"
     return f"{user}@{socket.gethostname()}"
 
@@ -337,7 +337,7 @@ def _with_guests(orders: tuple[Order, ...], given: OrderOptions) -> tuple[Order,
     return with_guests(orders, view.status) if view and view.status else orders
 
 
-def view_if_possible(given: OrderOptions) -> "View | None":
+def view_if_possible(given: OrderOptions) -> View | None:
     """Return the cluster as a daemon would see it, None if it can't be read."""
     from qlop.cli import read_guests, without_daemon
     from qlop.cli.settings.settings_file import SettingsError
@@ -345,7 +345,7 @@ def view_if_possible(given: OrderOptions) -> "View | None":
     try:
         settings = options.settings_of(given.config, given.overrides)
         seen = read_guests.read(settings, needs_risks=lambda _: False)
-    except (SettingsError, PortError):
+    except SettingsError, PortError:
         return None
     return without_daemon.view_of_cluster(seen, given.config, given.overrides)
 
@@ -458,7 +458,7 @@ def state_if_possible(given: OrderOptions) -> State:
 
     try:
         return read_state(given)
-    except (SettingsError, PortError):
+    except SettingsError, PortError:
         return parse_state({})
 
 

@@ -1,8 +1,7 @@
 """Let a command go on after a bug. Only the commands that help with a bug do this."""
 
 from datetime import UTC, datetime
-
-from typing_extensions import override
+from typing import override
 
 from qlop.model.bugs import Part
 from qlop.model.messages.command_error import CommandError

@@ -37,7 +37,7 @@ def read_table(
         raise CommandError(reply.message)
     try:
         return parse_table(reply.document)
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         raise CommandError(_OTHER_VERSION, "Run `systemctl restart qlop`.") from None
 
 

@@ -32,7 +32,7 @@ def errors() -> tuple[type[Exception], ...]:
     return (PvesimError,)
 
 
-def settings(connection: "Connection") -> dict[str, object]:
+def settings(connection: Connection) -> dict[str, object]:
     """Return the content of a settings file that connects qlop to a simulated cluster."""
     return {
         "api": {
@@ -46,7 +46,7 @@ def settings(connection: "Connection") -> dict[str, object]:
     }
 
 
-def environment(connection: "Connection") -> dict[str, str]:
+def environment(connection: Connection) -> dict[str, str]:
     """Return the environment variables that connect qlop to a simulated cluster."""
     return {
         "QLOP_API_ENDPOINTS": " ".join(connection.endpoints),

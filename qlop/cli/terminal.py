@@ -25,21 +25,21 @@ if TYPE_CHECKING:  # rich is slow to import, and only progress bars and live vie
     from rich.text import Text
 
 
-def console() -> "Console":
+def console() -> Console:
     """Return standard output."""
     from rich.console import Console
 
     return Console(highlight=False, soft_wrap=True)
 
 
-def error_console() -> "Console":
+def error_console() -> Console:
     """Return standard error."""
     from rich.console import Console
 
     return Console(stderr=True, highlight=False, soft_wrap=True)
 
 
-def colored(shown: Line) -> "Text":
+def colored(shown: Line) -> Text:
     """Return a line in the colors of the terminal."""
     from rich.text import Text
 
@@ -92,7 +92,7 @@ def show_note(text: str) -> None:
     show_on_stderr([line(Span(text, Tone.DIM))])
 
 
-def write(to: "Console", lines: Iterable[Line]) -> None:
+def write(to: Console, lines: Iterable[Line]) -> None:
     """Write lines to a console, without white space at their ends."""
     from rich.text import Text
 

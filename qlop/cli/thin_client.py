@@ -44,7 +44,7 @@ def answer(arguments: list[str]) -> int | None:
                 return _plan(path, Path(names[0]) if names else None, file)
             case _:
                 return None
-    except (OSError, UnicodeError):
+    except OSError, UnicodeError:
         return None
     except KeyboardInterrupt:
         return 130

@@ -10,7 +10,7 @@ from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Concatenate, ParamSpec
+from typing import TYPE_CHECKING, Concatenate
 
 import typer
 
@@ -25,8 +25,6 @@ from qlop.ports import PortError
 
 if TYPE_CHECKING:
     from qlop.cycle.controller.cycle import CycleResult
-
-Values = ParamSpec("Values")
 
 
 def view_of_files(config: Path | None, overrides: list[str] | None) -> View:
@@ -54,7 +52,7 @@ def view_of_files(config: Path | None, overrides: list[str] | None) -> View:
     )
 
 
-def view_of_cluster(seen: "CycleResult", config: Path | None, overrides: list[str] | None) -> View:
+def view_of_cluster(seen: CycleResult, config: Path | None, overrides: list[str] | None) -> View:
     """Return a view that also has the cluster, as ``read_cluster`` has read it."""
     from qlop.model.status.checked import without_open_reports
 
@@ -62,7 +60,7 @@ def view_of_cluster(seen: "CycleResult", config: Path | None, overrides: list[st
     return replace(files, now=status.at, status=status, inputs=seen.inputs, plan=seen.plan)
 
 
-def ask(
+def ask[**Values](
     route: Callable[Concatenate[View, Values], Answer | LateAnswer],
     view: View,
     /,

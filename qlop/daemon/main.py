@@ -262,7 +262,7 @@ class Daemon:
         """Create and run the components. If a bug ends that, tell people, and pause."""
         try:
             await run()
-        except (PortError, OSError):
+        except PortError, OSError:
             raise
         except Exception as error:
             if not bugs.failed(bugs.CYCLE, error):
@@ -475,7 +475,7 @@ class Daemon:
         )
 
     @cached_property
-    def discovery(self) -> "Discovery":
+    def discovery(self) -> Discovery:
         """Return what finds health checks for guests."""
         from qlop.daemon.wiring import discover  # noqa: PLC0415 - it imports the slow schemas
 

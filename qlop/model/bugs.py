@@ -16,11 +16,9 @@ from datetime import datetime, timedelta
 from enum import Enum
 from functools import cache
 from types import TracebackType
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol
 
 from qlop.model.value_class import value_class
-
-T = TypeVar("T")
 
 
 class PartKind(Enum):
@@ -191,7 +189,7 @@ class contained:  # noqa: N801 - it is used like ``contextlib.suppress``
         self.has_worked = True
         """A block sets this to False if it proves nothing, as when no work was due."""
 
-    def __enter__(self) -> "contained":  # noqa: PYI034 - it has no subclass
+    def __enter__(self) -> contained:  # noqa: PYI034 - it has no subclass
         return self
 
     def __exit__(
@@ -208,7 +206,7 @@ class contained:  # noqa: N801 - it is used like ``contextlib.suppress``
         return self.has_failed
 
 
-def attempt(part: Part, work: Callable[[], T], otherwise: T) -> T:
+def attempt[T](part: Part, work: Callable[[], T], otherwise: T) -> T:
     """Return the result of ``work``, or ``otherwise`` if a bug ends it."""
     with contained(part):
         return work()

@@ -11,7 +11,7 @@ T_co = TypeVar("T_co", covariant=True)
 
 
 @dataclass(frozen=True, slots=True)
-class Known(Generic[T_co]):
+class Known(Generic[T_co]):  # noqa: UP046  # A dataclass would be inferred as invariant.
     """The value was read."""
 
     value: T_co

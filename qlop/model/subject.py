@@ -6,8 +6,7 @@ alone is enough, as in journals, plans and approvals.
 
 from dataclasses import dataclass
 from enum import Enum
-
-from typing_extensions import override
+from typing import override
 
 from qlop.model.ids import ObjectId, ServiceName
 

@@ -8,13 +8,11 @@ their code. mypy refuses an assignment to a field, and so do the tests (``tests/
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, fields
 from operator import attrgetter
-from typing import TypeVar, dataclass_transform
-
-T = TypeVar("T")
+from typing import dataclass_transform
 
 
 @dataclass_transform(kw_only_default=True, frozen_default=True, field_specifiers=(field,))
-def value_class(declared: type[T]) -> type[T]:
+def value_class[T](declared: type[T]) -> type[T]:
     """Return a dataclass with slots and keyword arguments, whose instances compare by their fields."""
     made = dataclass(slots=True, kw_only=True, eq=False, repr=False)(declared)
     own = fields(made)  # type: ignore[arg-type]  # mypy does not follow a call of the decorator.

@@ -105,7 +105,7 @@ class Act:
     """The plan has these actions for the subject. ``held``: some changes have to wait."""
 
     actions: tuple[ActionId, ...]
-    held: "Held | None" = None
+    held: Held | None = None
 
 
 @value_class
@@ -152,7 +152,7 @@ class Held:
     """These changes are from a revision that no daemon and no ``qlop apply`` has seen yet."""
     is_old_name: bool = field(default=False, compare=False, repr=False)
     """The guest was probably renamed, and has the same hold under its new name."""
-    parts: "tuple[Held, ...]" = field(default=(), compare=False, repr=False)
+    parts: tuple[Held, ...] = field(default=(), compare=False, repr=False)
     """The holds that were merged into this one. Read them with ``parts_of``."""
     setting: str = field(default="", compare=False, repr=False)
     """The disk, NIC or option that is held. It tells apart two holds with one reason."""
@@ -192,7 +192,7 @@ def merged(*holds: Held | None) -> Held | None:
     )
 
 
-def is_old_name(verdict: "Verdict | None") -> bool:
+def is_old_name(verdict: Verdict | None) -> bool:
     """Return whether people count a guest under another name."""
     return isinstance(verdict, Held) and verdict.is_old_name
 

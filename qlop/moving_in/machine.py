@@ -7,15 +7,12 @@ from dataclasses import dataclass, field
 from functools import cache, partial
 from importlib import resources
 from ipaddress import IPv4Interface
-from typing import TypeVar
 
 from qlop.model.value_class import value_class
 from qlop.moving_in import file_rules
 from qlop.moving_in.failure import CopyError
 from qlop.moving_in.server_record import Database, Engine
 from qlop.ports import GuestShell
-
-T = TypeVar("T")
 
 TIMEOUT_S = 1800.0
 """A large database server can take minutes to stop."""
@@ -77,7 +74,7 @@ class Machine:
         await self.do("claim", copy_id, _script("machine.sh"))
 
 
-def parsed(name: str, parse: Callable[[list[str]], T], lines: list[str]) -> T:
+def parsed[T](name: str, parse: Callable[[list[str]], T], lines: list[str]) -> T:
     """Return the result of a parser for the output of a function on a machine.
 
     Raises:

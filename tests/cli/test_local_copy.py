@@ -3,9 +3,9 @@
 import io
 import os
 import stat
-import sys
 import tarfile
 import tracemalloc
+from compression import zstd
 from pathlib import Path, PurePosixPath
 
 import pytest
@@ -13,11 +13,6 @@ import pytest
 from qlop.cli.recovery.single_files import local_copy
 from qlop.cli.recovery.single_files.saved_tree import IncompleteError
 from qlop.cli.terminal import CommandError
-
-if sys.version_info >= (3, 14):
-    from compression import zstd
-else:
-    from backports import zstd
 
 END = bytes(1024)
 

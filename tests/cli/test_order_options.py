@@ -9,10 +9,10 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from typing import override
 
 import pytest
 import typer
-from typing_extensions import override
 
 from qlop.adapters.journal import orderbook
 from qlop.adapters.journal.orderbook import SqliteOrderBook

@@ -3,9 +3,8 @@
 import asyncio
 import datetime as dt
 import ssl
+from typing import override
 from urllib.parse import urlsplit
-
-from typing_extensions import override
 
 from pvesim.cluster import Cluster
 from pvesim.http.server import SimServer
@@ -57,7 +56,7 @@ class Connections:
             if kept is not None:
                 try:
                     return await self._ask(authority, kept, request)
-                except (asyncio.IncompleteReadError, ConnectionError):
+                except asyncio.IncompleteReadError, ConnectionError:
                     self._drop(authority)  # The server has closed the idle connection.
             host, _, port = authority.rpartition(":")
             fresh = await asyncio.open_connection(host.strip("[]"), int(port), ssl=self._context)

@@ -2,8 +2,7 @@
 
 import re
 from dataclasses import replace
-
-from typing_extensions import override
+from typing import override
 
 from pvesim.cluster import Cluster
 from pvesim.http import form_decoding

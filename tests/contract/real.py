@@ -11,10 +11,8 @@ import ssl
 import time
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, override
 from urllib.parse import quote, urlencode, urlsplit
-
-from typing_extensions import override
 
 from tests.contract import compare
 from tests.contract.https import Connections, encoded

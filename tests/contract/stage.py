@@ -2,9 +2,7 @@
 
 import functools
 from collections.abc import Mapping, Sequence
-from typing import Any, Protocol
-
-from typing_extensions import override
+from typing import Any, Protocol, override
 
 from pvesim.accidents import commands
 from pvesim.cluster import Cluster

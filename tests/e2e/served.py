@@ -16,9 +16,9 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from pathlib import Path
+from typing import override
 
 import pytest
-from typing_extensions import override
 
 from pvesim.cluster import Cluster
 from pvesim.cluster_spec import ClusterSpec, GuestSpec, Timing, hospital

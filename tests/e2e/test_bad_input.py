@@ -7,9 +7,9 @@ import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from typing import override
 
 import pytest
-from typing_extensions import override
 
 from pvesim.cluster import Cluster
 from pvesim.http import tls

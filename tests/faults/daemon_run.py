@@ -154,7 +154,7 @@ class DaemonRun:
         try:
             await daemon.run()
         except* Killed:
-            is_killed = True  # Python 3.11.2 would put an exception from here into a group.
+            is_killed = True
         if is_killed:
             raise Killed
 

@@ -9,9 +9,9 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from enum import Enum
+from typing import override
 
 import pytest
-from typing_extensions import override
 
 from qlop.adapters.journal.memory import MemoryJournal
 from qlop.model.action.verb import Verb

@@ -5,8 +5,7 @@ and a VM and a container with a copied owner mark.
 """
 
 from dataclasses import dataclass, field, replace
-
-from typing_extensions import override
+from typing import override
 
 from pvesim.cluster import Cluster
 from pvesim.cluster_spec import ClusterSpec, GuestSpec, hospital

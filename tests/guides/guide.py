@@ -48,7 +48,7 @@ def guide(request: pytest.FixtureRequest) -> Guide:
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
+def pytest_runtest_call(item: pytest.Item) -> Generator[None]:
     """Fail a test that has not run all blocks that its markers name."""
     yield
     if left := _guide_of(item).remaining:

@@ -3,10 +3,9 @@
 import subprocess
 from collections.abc import Sequence
 from pathlib import Path
-from typing import NoReturn
+from typing import NoReturn, override
 
 import pytest
-from typing_extensions import override
 
 from qlop.adapters.settings.connections import GuestSshSettings
 from qlop.moving_in import machine

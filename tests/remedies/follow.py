@@ -7,10 +7,9 @@ import shlex
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
-from typing import Any
+from typing import Any, override
 
 import typer
-from typing_extensions import override
 
 from qlop.cli import main
 from qlop.cycle.command_rules.missing import disappearance

@@ -1,8 +1,6 @@
 """During the maintenance of all nodes, no service is interrupted beyond its budget."""
 
-from typing import Any
-
-from typing_extensions import override
+from typing import Any, override
 
 from qlop.cycle.controller.cycle import CycleResult
 from tests.scenarios.invariants import Invariants

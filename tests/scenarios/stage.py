@@ -74,7 +74,7 @@ class Played:
 def play(
     story: Story,
     invariants: type[Invariants] = Invariants,
-    run: "Callable[[Story, Start, Path, type[Invariants]], StoryRun] | None" = None,
+    run: Callable[[Story, Start, Path, type[Invariants]], StoryRun] | None = None,
 ) -> Played:
     """Run a story, and check it with ``invariants``. ``run`` can change its course."""
     spec = replace(story.spec, users=_with_hand_token(story.spec.users))

@@ -28,7 +28,7 @@ def read(file: Path) -> Result | None:
     """Return a stored result, None if the shard has not ended."""
     try:
         return Result(**json.loads(file.read_text()))
-    except (OSError, ValueError, TypeError):
+    except OSError, ValueError, TypeError:
         return None
 
 
@@ -44,7 +44,7 @@ def current_tree() -> str:
             shutil.copy2(_git("rev-parse", "--git-path", "index"), index)
             _git("add", "--all", GIT_INDEX_FILE=index)
             return _git("write-tree", GIT_INDEX_FILE=index)
-        except (OSError, subprocess.CalledProcessError):
+        except OSError, subprocess.CalledProcessError:
             return UNKNOWN
 
 
@@ -52,7 +52,7 @@ def changed_files(old_tree: str, new_tree: str) -> list[str]:
     """Return the files that differ between two trees, as far as git still knows them."""
     try:
         return _git("diff", "--name-only", "--no-renames", old_tree, new_tree, "--").splitlines()
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         return []
 
 

@@ -5,8 +5,7 @@ import errno
 import os
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
-
-from typing_extensions import override
+from typing import override
 
 from pvesim.cluster import Cluster
 from pvesim.core.software import Protocol

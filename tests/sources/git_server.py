@@ -10,8 +10,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
-
-from typing_extensions import override
+from typing import override
 
 from tests.adapters.pve.http.https_server import Certificate
 

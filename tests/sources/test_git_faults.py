@@ -10,9 +10,9 @@ import threading
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
+from typing import override
 
 import pytest
-from typing_extensions import override
 
 from qlop.sources import git_copy
 from qlop.sources.git_mirror import Fetched

@@ -2,14 +2,11 @@
 
 from collections.abc import Sequence
 from functools import cache
-from typing import TypeVar
 
 from hypothesis import strategies as st
 
-T = TypeVar("T")
 
-
-def choose(draw: st.DrawFn, values: Sequence[T]) -> T:
+def choose[T](draw: st.DrawFn, values: Sequence[T]) -> T:
     """Return one of ``values``.
 
     ``st.sampled_from`` in a composite strategy creates a new strategy for each example. That took
@@ -24,7 +21,7 @@ def _below(count: int) -> st.SearchStrategy[int]:
 
 
 @cache
-def lists_of(values: tuple[T, ...], most: int) -> st.SearchStrategy[list[T]]:
+def lists_of[T](values: tuple[T, ...], most: int) -> st.SearchStrategy[list[T]]:
     return st.lists(st.sampled_from(values), max_size=most)
 
 

@@ -9,7 +9,7 @@ import functools
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, fields, replace
 from importlib import resources
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 import yaml
 
@@ -75,7 +75,7 @@ class Timing:
     ha_factor: float = 1.0
     """Factor for the rounds, the watchdog and the fencing of PVE HA."""
 
-    def faster(self, speed: float) -> "Timing":
+    def faster(self, speed: float) -> Timing:
         """Return all times divided by ``speed``. Unlike a faster clock, this keeps dates true."""
         return Timing(**{name: value / speed for name, value in asdict(self).items()})
 
@@ -528,9 +528,6 @@ class SpecError(PvesimError, ValueError):
     """The description of a cluster is invalid."""
 
 
-T = TypeVar("T")
-
-
 def load(text: str) -> ClusterSpec:
     """Return the cluster that a YAML document describes.
 
@@ -596,7 +593,7 @@ def _backup_jobs(value: Any) -> dict[str, dict[str, str]]:
     return jobs
 
 
-def _build(kind: type[T], value: Any, where: str) -> T:
+def _build[T](kind: type[T], value: Any, where: str) -> T:
     if not isinstance(value, dict):
         raise SpecError(f"{where}: {value!r} is not a mapping")
     unknown = set(value) - set(_names(kind))

@@ -6,9 +6,9 @@ to bytes, ``lab`` from and to Python values.
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
+from typing import override
 
 import orjson
-from typing_extensions import override
 
 from pvesim.outside import Json
 

@@ -6,15 +6,13 @@ from copy import deepcopy
 from dataclasses import fields, replace
 from datetime import datetime
 from functools import cache
-from typing import Any, TypeVar
+from typing import Any
 
 from pydantic import TypeAdapter, ValidationError
 from pydantic_core import CoreSchema, SchemaValidator, from_json, to_json
 
 from qlop.model.history.records import JournalRecord
 from qlop.model.orders.orders import Order
-
-T = TypeVar("T", bound=JournalRecord | Order)
 
 _adapter: Callable[[type], TypeAdapter[Any]] = cache(TypeAdapter)
 _NOT_UTF_8 = re.compile("[\ud800-\udfff]")
@@ -61,7 +59,7 @@ def read_object(text: str) -> dict[str, object]:
     return found
 
 
-def from_fields(kind: type[T], found: dict[str, object]) -> T:
+def from_fields[T: JournalRecord | Order](kind: type[T], found: dict[str, object]) -> T:
     """Return a ``kind`` with the fields that ``to_fields`` wrote. Unknown fields are ignored.
 
     Raises:

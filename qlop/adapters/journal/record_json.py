@@ -133,7 +133,7 @@ def _decode_frequent(text: str) -> JournalRecord | None:
         return None
     try:
         record: JournalRecord = _validator(kind).validate_json(text, strict=True)
-    except (ValueError, KeyError):
+    except ValueError, KeyError:
         return None
     if type(record) is Finished:
         return None if record.message else record

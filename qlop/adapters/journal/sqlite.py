@@ -146,7 +146,7 @@ class SqliteJournal:
             with contextlib.closing(open_read_only(self._path)[0]) as reader:
                 _check(reader, self._path)
                 is_intact = _content(reader) == self._content
-        except (sqlite3.Error, PortError):
+        except sqlite3.Error, PortError:
             is_intact = False
         if is_intact:
             self._stamps = stamps

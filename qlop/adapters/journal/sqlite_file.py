@@ -5,14 +5,11 @@ import os
 import sqlite3
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
-from typing import Generic, TypeVar
 
 from qlop.adapters.journal.json_values import NewerRecordError, RecordError
 from qlop.adapters.system import atomic_file, disk
 from qlop.model.value_class import value_class
 from qlop.ports import ErrorKind, PortError
-
-T = TypeVar("T")
 
 SCHEMA_VERSION = 1
 
@@ -21,7 +18,7 @@ BUSY_TIMEOUT_S = 5.0
 
 
 @value_class
-class SqliteFile(Generic[T]):
+class SqliteFile[T]:
     """One kind of file: a table of JSON texts, and the messages for its errors.
 
     In the messages, ``{path}``, ``{folder}`` and ``{reason}`` are replaced.

@@ -5,9 +5,9 @@ import contextlib
 import shlex
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
+from typing import override
 
 import asyncssh
-from typing_extensions import override
 
 from qlop.adapters.remote import login
 from qlop.adapters.remote.login import Login
@@ -128,7 +128,7 @@ class _SshProcess(GuestProcess):
         try:
             self._process.stdin.write(data)
             await self._process.stdin.drain()
-        except (asyncssh.Error, OSError):
+        except asyncssh.Error, OSError:
             return False
         return True
 

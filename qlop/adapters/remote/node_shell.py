@@ -1,9 +1,9 @@
 """Run a command of qlop's maintenance script on a node. A command is never sent twice."""
 
 from collections.abc import Sequence
+from typing import override
 
 import asyncssh
-from typing_extensions import override
 
 from qlop.adapters.remote import login
 from qlop.adapters.settings.connections import NodeSshSettings
@@ -24,7 +24,7 @@ class NodeShell(RemoteShell):
         self._settings = settings
         self._hosts = hosts
 
-    async def by_node(self) -> dict[str, "NodeShell"]:
+    async def by_node(self) -> dict[str, NodeShell]:
         """Return a shell for each host, by the name of its node.
 
         Raises:
@@ -44,7 +44,7 @@ class NodeShell(RemoteShell):
         try:
             async with progress.within(timeout_s):
                 done = await connection.run(command, stdin=asyncssh.DEVNULL, errors="replace")
-        except (asyncssh.Error, OSError):
+        except asyncssh.Error, OSError:
             raise PortError(ErrorKind.AMBIGUOUS, lost) from None
         finally:
             await login.disconnect(connection)

@@ -5,10 +5,9 @@ import contextlib
 import os
 from collections.abc import AsyncIterator, Awaitable, Mapping
 from contextlib import asynccontextmanager
-from typing import Final, TypeVar
+from typing import Final, TypeVar, override
 
 import asyncssh
-from typing_extensions import override
 
 from qlop.adapters.remote import login
 from qlop.adapters.remote.login import Login

@@ -5,9 +5,9 @@ It keeps one connection open, and uses the next host if one does not answer.
 
 import asyncio
 from collections.abc import Sequence
+from typing import override
 
 import asyncssh
-from typing_extensions import override
 
 from qlop.adapters.remote import login
 from qlop.adapters.settings.connections import SshSettings

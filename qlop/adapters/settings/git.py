@@ -141,7 +141,7 @@ class GitSettings(Section):
         return f"tag {self.tag}" if self.tag else f"branch {self.branch}"
 
     @model_validator(mode="after")
-    def _is_complete(self) -> "GitSettings":
+    def _is_complete(self) -> GitSettings:
         if self.is_ssh and (self.key_file is None or self.known_hosts is None):
             raise ValueError("for SSH, set git.key_file and git.known_hosts")
         if self.comments_url is not None and self.comments_token is None:
@@ -175,7 +175,7 @@ class FleetSettings(Section):
     """File with one line for each cluster: its name, and its public key."""
 
     @model_validator(mode="after")
-    def _is_not_after_itself(self) -> "FleetSettings":
+    def _is_not_after_itself(self) -> FleetSettings:
         if self.name in self.after:
             raise ValueError(f"{self.name} would wait for itself; remove it from fleet.after")
         return self

@@ -154,7 +154,7 @@ class Settings(Section):
         """Return the nodes for an SSH key: its own list, or the hosts of the API."""
         return ssh.hosts or tuple(endpoint.host for endpoint in self.api.endpoints)
 
-    def with_directory(self, directory: Path | None) -> "Settings":
+    def with_directory(self, directory: Path | None) -> Settings:
         """Return the settings for manifests in ``directory``, if it is not None."""
         if directory is None:
             return self

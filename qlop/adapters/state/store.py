@@ -5,7 +5,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import cached_property
 from pathlib import Path
-from typing import TYPE_CHECKING, Generic, TypeVar
+from typing import TYPE_CHECKING
 
 import orjson
 import structlog
@@ -18,7 +18,6 @@ from qlop.model.reading import Absent, Known, Reading, Unknown
 if TYPE_CHECKING:
     from pydantic import TypeAdapter
 
-T = TypeVar("T")
 
 NOT_SAVED = "watched-not-saved"
 READ_ONLY = "own-disk-read-only"
@@ -125,7 +124,7 @@ class StateStore:
         return (warning,)
 
 
-class StateFile(Generic[T]):
+class StateFile[T]:
     """One file with its format. ``is_short`` leaves out the fields that have their defaults."""
 
     def __init__(
@@ -137,7 +136,7 @@ class StateFile(Generic[T]):
         self._is_short = is_short
 
     @cached_property
-    def _format(self) -> "TypeAdapter[T]":
+    def _format(self) -> TypeAdapter[T]:
         from pydantic import TypeAdapter  # noqa: PLC0415 - most commands find no file
 
         return TypeAdapter(self._form)

@@ -145,7 +145,7 @@ def _own_errors(timeout_s: float) -> Iterator[None]:
         raise UntrustedError(str(error)) from None
     except aiohttp.ClientConnectorError as error:  # Its own text shows a Python object.
         raise HttpError(f"Cannot connect to {error.host}:{error.port}: {_reason(error)}") from None
-    except (aiohttp.NonHttpUrlClientError, ValueError):
+    except aiohttp.NonHttpUrlClientError, ValueError:
         raise InvalidRequestError("the URL or a header is invalid") from None
     except (aiohttp.ClientError, OSError) as error:
         raise HttpError(f"no valid answer: {type(error).__name__}") from None

@@ -9,11 +9,7 @@ from contextlib import asynccontextmanager, contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from types import TracebackType
-from typing import Any, Final, Literal, TypeVar
-
-from typing_extensions import override
-
-T = TypeVar("T")
+from typing import Any, Final, Literal, override
 
 ROUND_S: Final = 10.0
 PATIENCE_S: Final = 90.0
@@ -107,7 +103,7 @@ def made() -> None:
         watch.stuck_s = 0.0
 
 
-async def rest(awaited: Awaitable[T]) -> T:
+async def rest[T](awaited: Awaitable[T]) -> T:
     """Wait for more work, or for a job that may take any time."""
     if (watch := _own_watch()) is None or not watch.may_rest:
         return await awaited

@@ -51,7 +51,7 @@ def packed(value: object) -> bytes:
     return LENGTH.pack(len(text)) + text
 
 
-async def received(reader: "asyncio.StreamReader") -> Any:
+async def received(reader: asyncio.StreamReader) -> Any:
     """Return the next message.
 
     Raises:

@@ -124,7 +124,7 @@ def parse(file: Path, text: bytes) -> SavedPlan:
         )
     except (KeyError, TypeError) as error:
         raise CommandError(f"{file} is an incomplete plan: {error} is missing") from None
-    except (AttributeError, RecursionError):
+    except AttributeError, RecursionError:
         raise CommandError(f"{file} is not a plan: the details of an action are invalid") from None
 
 

@@ -17,7 +17,7 @@ _RUNNER = re.compile(rf"\brunner: *{_RUNNER_VMID}\b")
 _TEMPLATE = re.compile(r"""(?m)^kind: *["']?Template\b""")
 
 
-def hospital() -> "ClusterSpec":
+def hospital() -> ClusterSpec:
     """Return the hospital of pvesim with a ZFS pool on each node, which the example needs."""
     from pvesim import cluster_spec
 
@@ -26,7 +26,7 @@ def hospital() -> "ClusterSpec":
     return replace(spec, storages=(*spec.storages, pool))
 
 
-def spec_for(manifests: Path) -> "ClusterSpec":
+def spec_for(manifests: Path) -> ClusterSpec:
     """Return a quick hospital. It has no templates for manifests that build their own.
 
     Other manifests may need the templates and files of the hospital, so they find them there.
@@ -68,7 +68,7 @@ def spec_for(manifests: Path) -> "ClusterSpec":
     return spec
 
 
-def _with_test_network(spec: "ClusterSpec") -> "ClusterSpec":
+def _with_test_network(spec: ClusterSpec) -> ClusterSpec:
     """Add the isolated bridge and the runner that the restore test of the example needs."""
     from pvesim.cluster_spec import GuestSpec
 
@@ -91,7 +91,7 @@ def _with_test_network(spec: "ClusterSpec") -> "ClusterSpec":
     )
 
 
-def back_up_runner(cluster: "Cluster") -> None:
+def back_up_runner(cluster: Cluster) -> None:
     """Back up the VM that checks restored copies, so that the status asks for none."""
     from pvesim.accidents import commands
 

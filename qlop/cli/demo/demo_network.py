@@ -55,7 +55,7 @@ def prepare_real_guests() -> None:
 
 
 @contextmanager
-def simulated(world: "World", directory: Path) -> Iterator[Mapping[str, int]]:
+def simulated(world: World, directory: Path) -> Iterator[Mapping[str, int]]:
     """Let simulated guests answer the daemon. They have no ports for a browser."""
     from pvesim.serve import guest_network
 
@@ -65,7 +65,7 @@ def simulated(world: "World", directory: Path) -> Iterator[Mapping[str, int]]:
 
 
 @contextmanager
-def real(world: "World", directory: Path) -> Iterator[Mapping[str, int]]:
+def real(world: World, directory: Path) -> Iterator[Mapping[str, int]]:
     """Make all VMs real. Yield for each place a local port that leads from there to the balancer.
 
     The clones that test a template stay simulated, because real guests have no cloud-init.

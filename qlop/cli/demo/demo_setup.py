@@ -161,8 +161,8 @@ def _remove(directory: Path, manifests: Path, before: dict[Path, bytes]) -> None
 
 @contextmanager
 def _cluster(
-    spec: "ClusterSpec", directory: Path, speed: float, *, real: bool
-) -> Iterator[tuple["Connection", Mapping[str, int]]]:
+    spec: ClusterSpec, directory: Path, speed: float, *, real: bool
+) -> Iterator[tuple[Connection, Mapping[str, int]]]:
     """Run a simulated cluster. Write its address to ``directory`` and for ``qlop sim do``."""
     from pvesim.serve import background, running
 
@@ -182,7 +182,7 @@ def _cluster(
 
 @contextmanager
 def _daemon(
-    directory: Path, manifests: Path, listen: Address, connection: "Connection"
+    directory: Path, manifests: Path, listen: Address, connection: Connection
 ) -> Iterator[subprocess.Popen[bytes]]:
 
     config = directory / SETTINGS_FILE
@@ -253,7 +253,7 @@ _DUMPS = "services/simrs/dumps.yaml"
 _NO_DUMPS = b"# The guests of the demo have no database, so this manifest is switched off.\n#\n"
 
 
-def prepare_cluster(world: "World") -> None:
+def prepare_cluster(world: World) -> None:
     """Create the mapping for the lease, and switch on the firewall of the cluster."""
     world.mappings["dir"] = {LEASE_MAPPING: {"map": LEASE_MAP, "description": LEASE_FREE}}
     world.firewall["cluster"] = {"enable": "1"}

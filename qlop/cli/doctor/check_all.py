@@ -3,7 +3,6 @@
 import asyncio
 import contextlib
 from collections.abc import Awaitable, Callable, Iterable, Sequence
-from typing import TypeVar
 
 from qlop.adapters.pve.http.client import ProxmoxerApi
 from qlop.adapters.settings.settings import Settings
@@ -50,8 +49,6 @@ from qlop.ports import PortError
 from qlop.reporting.render.shown_parts import not_checked_text
 from qlop.sources import tree_process
 
-T = TypeVar("T")
-
 
 async def check_all(settings: Settings) -> tuple[CheckedArea, ...]:
     """Return the results of all areas. Nothing is changed. A bug ends only its own check."""
@@ -69,14 +66,14 @@ async def check_all(settings: Settings) -> tuple[CheckedArea, ...]:
     return tuple(areas)
 
 
-async def _check(name: str, otherwise: T, work: Callable[[], Awaitable[T]]) -> T:
+async def _check[T](name: str, otherwise: T, work: Callable[[], Awaitable[T]]) -> T:
     """Return the result of a check, or ``otherwise`` if a bug ends it."""
     with contained(Part(PartKind.READ, f"the check of {name}")):
         return await work()
     return otherwise
 
 
-async def _in_thread(name: str, otherwise: T, work: Callable[..., T], *values: object) -> T:
+async def _in_thread[T](name: str, otherwise: T, work: Callable[..., T], *values: object) -> T:
     return await _check(name, otherwise, lambda: asyncio.to_thread(work, *values))
 
 

@@ -4,10 +4,9 @@ import inspect
 import shutil
 import textwrap
 from collections.abc import Iterator, Mapping
-from typing import Any
+from typing import Any, override
 
 from typer.core import TyperCommand, TyperGroup
-from typing_extensions import override
 
 from qlop.model.value_class import value_class
 
@@ -32,7 +31,7 @@ class Command:
     name: str
     text: str
     parameters: tuple[Parameter, ...]
-    subcommands: tuple["Command", ...]
+    subcommands: tuple[Command, ...]
 
     @property
     def word(self) -> str:
@@ -50,7 +49,7 @@ class Command:
         arguments = (one.usage for one in self.parameters if not one.options)
         return " ".join(["[OPTIONS]", *(["COMMAND"] if self.subcommands else arguments)])
 
-    def with_subcommands(self) -> Iterator["Command"]:
+    def with_subcommands(self) -> Iterator[Command]:
         """Yield this command, then all commands below it."""
         yield self
         for inner in self.subcommands:

@@ -51,7 +51,7 @@ class _PersonNeededError(Exception):
     """A person has to act, and nobody is at the terminal."""
 
 
-def run(wishes: CommonWishes, name: str, prepare: Callable[["Site"], int]) -> int:
+def run(wishes: CommonWishes, name: str, prepare: Callable[[Site], int]) -> int:
     """Run a preparation for the guest or service ``name``, and return the exit code."""
     try:
         return prepare(Site(wishes, name))

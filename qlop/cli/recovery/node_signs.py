@@ -84,7 +84,7 @@ async def _status(settings: Settings, endpoint: Address) -> Members | None:
         try:
             async with silence.timeout(STATUS_S):
                 found = parse_members(await api.call(read_calls.cluster_status()))
-        except (PortError, TimeoutError):
+        except PortError, TimeoutError:
             return None
     return found.value if isinstance(found, Known) else None
 

@@ -167,7 +167,7 @@ def _answering_first(servers: tuple[Address, ...]) -> tuple[Address, ...]:
     for server in servers[:-1]:
         try:
             certificate.fetch(server)
-        except (OSError, ValueError):
+        except OSError, ValueError:
             servers = (*servers[1:], server)
         else:
             break

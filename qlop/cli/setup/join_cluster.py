@@ -263,7 +263,7 @@ def _certificate(server: Address) -> ServerCertificate | None:
     """Return the certificate, None if the server can't be reached."""
     try:
         return certificate.fetch(server)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
 
 

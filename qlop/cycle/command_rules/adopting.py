@@ -2,7 +2,6 @@
 
 from collections.abc import Collection, Iterable, Sequence
 from datetime import timedelta
-from typing import TypeVar
 
 from qlop.model.ids import GuestName, ServiceName, VmId
 from qlop.model.messages.command_error import CommandError
@@ -32,10 +31,9 @@ class ManagedGuest:
     """Its manifest does not have this VMID. After a release qlop would create a new guest."""
 
 
-Guest = TypeVar("Guest", ManagedGuest, AdoptionPreview)
-
-
-def choose(guests: Iterable[Guest], names: Sequence[str]) -> tuple[list[Guest], list[str]]:
+def choose[Guest: (ManagedGuest, AdoptionPreview)](
+    guests: Iterable[Guest], names: Sequence[str]
+) -> tuple[list[Guest], list[str]]:
     """Return the guests that ``names`` select, and unknown names. No names select all guests.
 
     A name is that of a guest or of its service, or a VMID.

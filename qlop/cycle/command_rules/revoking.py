@@ -80,7 +80,7 @@ class Wanted:
     prefix: str = ""
 
     @classmethod
-    def named(cls, text: str) -> "Wanted":
+    def named(cls, text: str) -> Wanted:
         """Return the parts of a name such as ``node/pve1``."""
         subject = parse_subject(text)
         if subject is None or subject.kind.value not in {"guest", "service", "node"}:

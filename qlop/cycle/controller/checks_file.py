@@ -41,7 +41,7 @@ class ChecksFileWatch:
             if signature != self._signature:
                 self._load(self._path, seen.st_size)
                 self._signature = signature
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             self._signature, self._entries, self._findings = (), (), ()
         except OSError as error:
             hint = "Let the user of the daemon read it."
@@ -75,7 +75,7 @@ class ChecksFileWatch:
         if not (observed.complete and self._entries):
             return
         judged = self._entries, desired, observed.guests
-        if self._judged is None or not all(map(is_, judged, self._judged[0])):
+        if self._judged is None or not all(map(is_, judged, self._judged[0], strict=False)):
             self._judged = judged, tuple(_idle_entries(self._entries, desired, observed))
         yield from self._judged[1]
 

@@ -77,8 +77,8 @@ class ObserverPort(Protocol):
 class CycleResult:
     """The result of a cycle. ``plan`` and ``inputs`` are None without valid manifests.
 
-    A watcher has ``inputs`` and no ``plan``. The ``repr`` is short, because ``asyncio.run``
-    of Python 3.11 formats its result twice.
+    A watcher has ``inputs`` and no ``plan``. The ``repr`` is short, because ``asyncio``
+    may format the result of a task.
     """
 
     status: Status
@@ -100,7 +100,7 @@ class CycleRunner:
 
     manifests: ManifestSource
     observer: ObserverPort
-    executor: "Executor | None"
+    executor: Executor | None
     """None if nothing is to be changed."""
     history: Callable[[], History]
     clock: Clock
@@ -110,7 +110,7 @@ class CycleRunner:
     on_event: Callable[[Event], None]
     order_watch: OrderWatch = field(default_factory=OrderWatch)
     features: CycleFeatures = field(default_factory=CycleFeatures)
-    trail: "DecisionTrail | None" = None
+    trail: DecisionTrail | None = None
     allow: Callable[[Plan], Plan] = _whole_plan
     """Returns the part of a plan that may be carried out. Some commands carry out only a part."""
 
@@ -199,7 +199,7 @@ class CycleRunner:
         )
 
     async def _observe_and_plan(
-        self, active: ActiveManifests, desired: Desired, now: datetime, executor: "Executor | None"
+        self, active: ActiveManifests, desired: Desired, now: datetime, executor: Executor | None
     ) -> tuple[PlanInput, Plan]:
         """Return the checked plan and its input. Observe again while the plan needs more data."""
         # Questions name the extra data that a plan needs, such as backups. They rarely change, so
@@ -223,7 +223,7 @@ class CycleRunner:
         desired: Desired,
         now: datetime,
         questions: Questions,
-        executor: "Executor | None",
+        executor: Executor | None,
     ) -> PlanInput:
         """Read the cluster, and return all input for a plan, with the answers to ``questions``.
 
@@ -295,7 +295,7 @@ class CycleRunner:
 
     def _record(
         self,
-        executor: "Executor",
+        executor: Executor,
         active: ActiveManifests,
         inputs: PlanInput,
         plan: Plan,
@@ -327,7 +327,7 @@ class CycleRunner:
 
     async def _act(
         self,
-        executor: "Executor",
+        executor: Executor,
         inputs: PlanInput,
         plan: Plan,
         report: Status,

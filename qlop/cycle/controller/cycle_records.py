@@ -36,7 +36,7 @@ class Uptime:
 
     def record(
         self,
-        executor: "Executor",
+        executor: Executor,
         history: Callable[[], History],
         now: datetime,
         every: timedelta = HEARTBEAT_INTERVAL,
@@ -110,7 +110,7 @@ def commit_records(
     ]
 
 
-def record_notes(executor: "Executor", history: Callable[[], History], plan: Plan) -> bool:
+def record_notes(executor: Executor, history: Callable[[], History], plan: Plan) -> bool:
     """Record the notes of the plan. Return whether they may change the next plan."""
     if plan.seen is not None:
         executor.note([plan.seen])
@@ -119,7 +119,7 @@ def record_notes(executor: "Executor", history: Callable[[], History], plan: Pla
     return history() is not before
 
 
-async def settle_dead_nodes(executor: "Executor", observed: Observed, history: History) -> None:
+async def settle_dead_nodes(executor: Executor, observed: Observed, history: History) -> None:
     """Record the end of the actions whose node has died, as far as it is certain."""
     for left in history.all_in_flight:
         match stranded_actions.settle(left, observed):
@@ -133,7 +133,7 @@ async def settle_dead_nodes(executor: "Executor", observed: Observed, history: H
                 pass
 
 
-async def stop_overruled(executor: "Executor", inputs: PlanInput, status: Status) -> None:
+async def stop_overruled(executor: Executor, inputs: PlanInput, status: Status) -> None:
     """Stop qlop's own restarts that block a reset.
 
     Each is recorded as failed, and not as superseded: it was sent, and has used up its approval.
@@ -146,7 +146,7 @@ async def stop_overruled(executor: "Executor", inputs: PlanInput, status: Status
 
 
 def settle_lost(
-    executor: "Executor",
+    executor: Executor,
     observed: Observed,
     history: History,
     now: datetime,

@@ -38,7 +38,7 @@ class DaemonState:
     orders_error: str
     has_orders: bool
     """The orders were read at least once."""
-    executor: "Executor | None"
+    executor: Executor | None
     features: CycleFeatures
     input_builder: InputBuilder
 

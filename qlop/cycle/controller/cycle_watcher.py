@@ -23,7 +23,7 @@ class CycleWatcher:
     """The parts that replace the manifests and the planner in the cycles of a watcher."""
 
     statuses: WatchStatus
-    hardware: "WatchedHardware | None" = None
+    hardware: WatchedHardware | None = None
 
     def wanted_reads(
         self, features: CycleFeatures, orders: Orders, last_inputs: PlanInput | None

@@ -259,7 +259,7 @@ class CycleFeatures:
             every = BACKUPS_JUDGED_EVERY * (1 if plan.questions.archives else 15)
             if (
                 judged is plan
-                and all(map(is_, lists, listed))
+                and all(map(is_, lists, listed, strict=False))
                 and timedelta() <= inputs.now - at < every
             ):
                 return found

@@ -30,7 +30,7 @@ class JournalCheck:
     is_due: bool = True
     """Whether it still has to be checked that the journal has all actions of qlop."""
 
-    def record_absence(self, executor: "Executor", inputs: PlanInput) -> bool:
+    def record_absence(self, executor: Executor, inputs: PlanInput) -> bool:
         """Record what is new about the time before qlop's start, and return whether there was news."""
         in_lease = self.end_in_lease()
         before, runs = inputs.history.absence, inputs.history.runs

@@ -5,9 +5,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from functools import cached_property
-from typing import NoReturn, TypeVar
-
-from typing_extensions import override
+from typing import NoReturn, TypeVar, override
 
 from qlop.adapters.pve.calls import read_calls
 from qlop.adapters.pve.parsers import parse_usage

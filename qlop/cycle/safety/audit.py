@@ -7,7 +7,6 @@ quorum, too many changes), the whole plan is dropped.
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
-from typing import TypeVar
 
 from qlop.cycle.safety.changes.guest_running_qlop import check_own_guest
 from qlop.cycle.safety.changes.ha_guests import check_ha_guests
@@ -54,8 +53,6 @@ from qlop.model.messages.finding import Finding
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Known
 from qlop.model.verdict import Act, Held, Hold, SubjectVerdict
-
-Name = TypeVar("Name", GuestName, ObjectId)
 
 
 def checked(inputs: PlanInput, plan: Plan) -> Plan:
@@ -201,7 +198,7 @@ def _with_holds(plan: Plan, holds: Mapping[SubjectId, Held]) -> Plan:
     )
 
 
-def _held_verdicts(
+def _held_verdicts[Name: (GuestName, ObjectId)](
     verdicts: Mapping[Name, SubjectVerdict], holds: Mapping[SubjectId, Held]
 ) -> dict[Name, SubjectVerdict]:
     """Return all verdicts, with a hold in place of the verdict where a subject has one."""

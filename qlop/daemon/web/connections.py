@@ -5,13 +5,11 @@ nor its journal.
 """
 
 import asyncio
-import contextlib
 from collections.abc import Awaitable, Callable
-from typing import Final
+from typing import Final, override
 
 from aiohttp import web, web_protocol
 from aiohttp.http import HttpProcessingError
-from typing_extensions import override
 
 from qlop.model import bugs
 from qlop.model.bugs import Part, PartKind, contained
@@ -83,7 +81,7 @@ class Connections:
         self._steps[connection] = _Step(since=self._now(), limit_s=limit_s, is_answering=True)
         try:
             response = await answer(request)
-        except (web.HTTPException, OSError, HttpProcessingError):
+        except web.HTTPException, OSError, HttpProcessingError:
             raise
         except Exception as error:
             if not bugs.failed(_REQUESTS, error):
@@ -123,9 +121,7 @@ class Connections:
 def _abort(connection: web_protocol.RequestHandler) -> None:
     """Close a connection at once, even if the client does not read its data."""
     if isinstance(connection.transport, asyncio.Transport):
-        # Python 3.11 fails for TLS that both sides have closed. Its own timeout ends it then.
-        with contextlib.suppress(AttributeError):
-            connection.transport.abort()
+        connection.transport.abort()
 
 
 class _Refused(asyncio.Protocol):

@@ -4,9 +4,7 @@ import asyncio
 import contextvars
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from typing import Final, TypeVar
-
-T = TypeVar("T")
+from typing import Final
 
 PATHS: Final = (
     *("/explain/", "/history", "/full-history", "/commits/", "/orders/"),
@@ -18,7 +16,7 @@ _THREADS = ThreadPoolExecutor(3, thread_name_prefix="journal")
 """Not the default pool of asyncio, in which the cycles would wait behind many queries."""
 
 
-async def run(answer: Callable[[], T]) -> T:
+async def run[T](answer: Callable[[], T]) -> T:
     """Return the result of ``answer``. It may use a ``View``, but nothing else of the daemon."""
     context = contextvars.copy_context()  # It has the handler of bugs.
     return await asyncio.get_running_loop().run_in_executor(_THREADS, context.run, answer)

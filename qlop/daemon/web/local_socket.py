@@ -42,7 +42,7 @@ def user_name(uid: int) -> str:
     """Return the name of a user of this machine, ``uid 1000`` for one without a name."""
     try:
         return pwd.getpwuid(uid).pw_name
-    except (KeyError, OSError):
+    except KeyError, OSError:
         return f"uid {uid}"
 
 
@@ -134,7 +134,7 @@ def _has_group(group: str, path: Path) -> bool:
     """Change the group of the file, and return whether this was possible."""
     try:
         os.chown(path, -1, grp.getgrnam(group).gr_gid)
-    except (KeyError, OSError):  # In a user namespace, the error can also be EINVAL.
+    except KeyError, OSError:  # In a user namespace, the error can also be EINVAL.
         return False
     return True
 

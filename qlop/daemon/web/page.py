@@ -304,7 +304,7 @@ async def form_in(request: web.Request) -> page_orders.Form:
     if 0 < (request.content_length or 0) <= FORM_BYTES_MAX:
         try:
             form = json.loads(await request.read())
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             form = None
         if isinstance(form, dict) and all(isinstance(value, str) for value in form.values()):
             return form

@@ -19,7 +19,7 @@ def add_route(application: web.Application, rotation: Rotation) -> None:
         try:
             body = await request.json()
             settings, files = (_texts(body[part]) for part in ("settings", "local"))
-        except (ValueError, TypeError, KeyError):
+        except ValueError, TypeError, KeyError:
             raise web.HTTPBadRequest(text="The secrets are not in the expected format.") from None
         return web.json_response({"document": [*rotation.take(settings, files)], "lines": []})
 

@@ -9,9 +9,7 @@ import re
 import socket
 import ssl
 from collections.abc import AsyncIterator, Callable
-from typing import Final
-
-from typing_extensions import override
+from typing import Final, override
 
 from qlop.adapters.settings.values import Address
 from qlop.daemon.web.connections import BACKLOG, CONNECTIONS_MAX, REQUEST_S, MakeProtocol

@@ -19,7 +19,7 @@ def add_route(application: web.Application, answer: Callable[[bytes], bytes | No
         try:
             async with asyncio.timeout(BODY_S), reading:
                 body = answer(await request.read())
-        except (TimeoutError, ConnectionError):
+        except TimeoutError, ConnectionError:
             raise web.HTTPRequestTimeout from None
         if body is None:
             raise web.HTTPForbidden

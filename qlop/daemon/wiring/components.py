@@ -70,18 +70,18 @@ class Components:
     records: Records
     """Reads the journal, oldest record first."""
     copy_of_fold: Callable[[], HistoryFold]
-    shell: "SshShell | None"
+    shell: SshShell | None
     prober: ConfinedProber
     health_monitor: HealthMonitor
     book: SqliteOrderBook
     state: StateStore
     secrets: SecretStore
-    executor: "Executor | None" = None
-    recorded: "RecordedApi | None" = None
+    executor: Executor | None = None
+    recorded: RecordedApi | None = None
     """The API for changes. It and the next two are None if ``executor`` is."""
     path_prober: PathProber | None = None
     dumps: DumpWork | None = None
-    git: "GitWatch | None" = None
+    git: GitWatch | None = None
     """None if the manifests are in a directory, or if this is a command."""
     tasks: Tasks = field(default_factory=Tasks)
     sources: Tasks = field(default_factory=Tasks)

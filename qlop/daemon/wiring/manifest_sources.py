@@ -95,8 +95,8 @@ async def load_newest(parts: Components | None) -> tuple[Finding, ...]:
 
 
 def add_git(
-    parts: Components, watch: "GitWatch", comments: "PullRequestComments | None"
-) -> "FleetMember | None":
+    parts: Components, watch: GitWatch, comments: PullRequestComments | None
+) -> FleetMember | None:
     """Let ``watch`` request cycles. Return what exchanges reports with a fleet, if there is one."""
     parts.git = watch
     parts.sources.append(Task("new commits", watch.run, watch.findings))

@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 
 @contextmanager
 def open_api(
-    settings: Settings, metrics: "Metrics | None", *, only_get: bool = False
+    settings: Settings, metrics: Metrics | None, *, only_get: bool = False
 ) -> Iterator[ProxmoxerApi]:
     """Yield the API of the cluster. Its calls are counted in ``metrics``."""
 
@@ -112,7 +112,7 @@ async def without_plans(settings: Settings) -> AsyncIterator[Readers]:
             await readers.close()
 
 
-def _read_only_shell(settings: Settings) -> "SshShell | None":
+def _read_only_shell(settings: Settings) -> SshShell | None:
     """Return the shell that reads the versions of configurations, None without ``ssh``."""
     if settings.ssh is None:
         return None

@@ -1,6 +1,6 @@
 """Convert disks and networks to PVE's slots and properties."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -132,7 +132,8 @@ def listed_devices(spec: ServiceSpec) -> Iterator[tuple[Path, str, Properties]]:
 
 def by_position(spec: ServiceSpec) -> Iterator[str]:
     """Yield the slots and the names of NICs that the manifest leaves to the position."""
-    lists = device_lists(spec) | {
+    lists: dict[str, Sequence[Mapping[str, Any]]] = {
+        **device_lists(spec),
         "mp": [*map(values_of, spec.mount_points or ())],
         "net": [*map(values_of, spec.networks or ())],
         "serial": [{} for _ in spec.serial_ports or ()],

@@ -170,7 +170,7 @@ def converted_check(part: health_and_updates.Check) -> Check:
         "successes": part.successes or default.successes,
         "start_period": default.start_period if part.start_period is None else part.start_period,
     }
-    slower = timing | {"interval": part.interval or _PROGRAM_INTERVAL}
+    slower: dict[str, Any] = timing | {"interval": part.interval or _PROGRAM_INTERVAL}
     if part.query is not None:
         return health.QueryCheck(**slower, sql=part.query)
     if part.command is not None:
@@ -178,7 +178,7 @@ def converted_check(part: health_and_updates.Check) -> Check:
         program = _PROGRAM.match(part.command[0])
         name = f"command {program[1]}" if program else "command"
         return health.CommandCheck(**slower, words=tuple(words), name=name)
-    over_network = timing | {"card": part.card or ""}
+    over_network: dict[str, Any] = timing | {"card": part.card or ""}
     if part.protocol is not None:
         protocol = Protocol(part.protocol.name)
         return health.ProtocolCheck(

@@ -2,7 +2,6 @@
 
 import re
 from collections.abc import Iterable, Mapping
-from typing import TypeVar
 
 from qlop.manifest.convert import option_map
 from qlop.manifest.convert.devices import CLOUD_INIT_SLOT
@@ -17,8 +16,6 @@ from qlop.model.guest.node_device import owner_of
 from qlop.model.guest.option import base_of, merged
 from qlop.model.observed.state import GuestConfig
 from qlop.model.units import MIB, format_size
-
-_Device = TypeVar("_Device")
 
 _FORMAT: Table = {"format": ("format", manifest_keys.TEXT)}
 _UNSTATED = {"efidisk0": {"efitype": "2m"}, "tpmstate0": {"version": "v1.2"}}
@@ -159,7 +156,7 @@ def _size(reader: OptionReader, disk: Disk) -> dict[str, Yaml]:
     return {}
 
 
-def _sorted(devices: Mapping[str, _Device]) -> Iterable[tuple[str, _Device]]:
+def _sorted[Device](devices: Mapping[str, Device]) -> Iterable[tuple[str, Device]]:
     """Return devices sorted by bus and number: ``scsi2`` comes before ``scsi10``."""
     # With the same bus, a longer name has a larger number.
     return sorted(devices.items(), key=lambda item: (base_of(item[0]), len(item[0]), item[0]))

@@ -173,7 +173,9 @@ def means_same(path: Path, own: Yaml, inherited: Yaml) -> bool:
 
 def _is_same_throughout(own: Yaml, inherited: Yaml) -> bool:
     if isinstance(own, list) and isinstance(inherited, list):
-        return len(own) == len(inherited) and all(map(_is_same_throughout, own, inherited))
+        return len(own) == len(inherited) and all(
+            map(_is_same_throughout, own, inherited, strict=True)
+        )
     if isinstance(own, dict) and isinstance(inherited, dict):
         pairs = (_is_same_throughout(value, inherited[key]) for key, value in own.items())
         return own.keys() == inherited.keys() and all(pairs)

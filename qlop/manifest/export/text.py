@@ -6,9 +6,9 @@ import json
 import re
 import textwrap
 from collections.abc import Iterable, Mapping
+from typing import override
 
 import yaml
-from typing_extensions import override
 
 from qlop.manifest.schema.documents import API_VERSION
 from qlop.manifest.yaml.positions import Yaml

@@ -1,7 +1,7 @@
 """Set the rules that every mapping of a manifest follows."""
 
 from functools import cache
-from typing import Any, ClassVar, Self, cast
+from typing import Any, ClassVar, Self, cast, override
 
 from pydantic import (
     BaseModel,
@@ -17,7 +17,6 @@ from pydantic import (
 from pydantic.alias_generators import to_camel
 from pydantic.json_schema import JsonSchemaValue
 from pydantic_core import CoreSchema
-from typing_extensions import override
 
 from qlop.manifest.schema.values.value_formats import invalid_value
 

@@ -1,10 +1,9 @@
 """The schema of references to secrets."""
 
 import re
-from typing import Annotated
+from typing import Annotated, override
 
 from pydantic import Field, model_validator
-from typing_extensions import override
 
 from qlop.manifest.schema.base import ManifestModel
 from qlop.manifest.schema.values import field_types, value_formats

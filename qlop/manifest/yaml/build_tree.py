@@ -55,7 +55,7 @@ class _Anchor:
     """The value of an anchor. ``marks`` is None while the value is being built."""
 
     value: Yaml
-    marks: "Marks | None"
+    marks: Marks | None
 
 
 @dataclass(slots=True)

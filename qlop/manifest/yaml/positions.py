@@ -6,7 +6,6 @@ finding.
 """
 
 from array import array
-from typing import TypeAlias
 
 from qlop.model.messages.finding import Origin
 
@@ -16,7 +15,7 @@ Yaml = bool | int | float | str | list["Yaml"] | dict[str, "Yaml"] | None
 Path = tuple[str | int, ...]
 """Keys and list positions from the top of a document to a value."""
 
-Marks: TypeAlias = "array[int]"
+type Marks = array[int]
 """The packed positions of all nodes, each node before its children and each key before its
 value."""
 

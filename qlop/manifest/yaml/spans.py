@@ -23,7 +23,7 @@ class Span:
     event: events.Event
     is_in_flow: bool
     """The node is inside of brackets or braces."""
-    entries: list["Entry"] = field(default_factory=list)
+    entries: list[Entry] = field(default_factory=list)
 
     @property
     def is_mapping(self) -> bool:
@@ -55,11 +55,11 @@ class Span:
         """Return the name of the anchor, empty if the node has none."""
         return getattr(self.event, "anchor", None) or ""
 
-    def entry(self, step: str | int) -> "Entry | None":
+    def entry(self, step: str | int) -> Entry | None:
         """Return the entry with this key or position."""
         return next((one for one in self.entries if one.step == step), None)
 
-    def walk(self) -> Iterator["Span"]:
+    def walk(self) -> Iterator[Span]:
         """Yield this node and all below it."""
         yield self
         for one in self.entries:

@@ -8,12 +8,10 @@ import json
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Generic, Protocol, TypeVar
+from typing import Protocol
 
 from qlop.model.guest.guest_run import RunKind
 from qlop.model.ids import NodeName, OrderId, StorageId, VmId
-
-T = TypeVar("T")
 
 
 class Expecting(Protocol):
@@ -25,7 +23,7 @@ class Expecting(Protocol):
 
 
 @dataclass(frozen=True)
-class Key(Generic[T]):
+class Key[T]:
     """One value in ``expects``."""
 
     name: str

@@ -25,7 +25,7 @@ class Card:
     fixed: str = ""
     """The address in the configuration or in the manifest. Empty if only the guest knows it."""
     has_trunks: bool = False
-    siblings: tuple["Card", ...] = field(default=(), compare=False, repr=False)
+    siblings: tuple[Card, ...] = field(default=(), compare=False, repr=False)
     """All cards of a guest that has several. A bridge inside the guest may use any of them."""
 
     @property

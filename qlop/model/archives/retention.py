@@ -47,7 +47,7 @@ class Retention:
         listed = ", ".join(f"{name}: {count}" for name, count in rules if count)
         return f"{{{listed}}}" if listed else "all"
 
-    def at_least(self, other: "Retention") -> "Retention":
+    def at_least(self, other: Retention) -> Retention:
         """Return the retention with the higher count for each rule."""
         if self.keeps_everything or other.keeps_everything:
             return Retention()

@@ -100,7 +100,7 @@ class ChangePolicy:
         """Return the mode for a change of the field ``name`` with this impact."""
         return self.of_field(name) or self.of_impact(impact)
 
-    def for_new_version(self) -> "ChangePolicy":
+    def for_new_version(self) -> ChangePolicy:
         """Return the policy while a guest is replaced only because it follows its template."""
         return replace(self, fields={REPLACE: self.new_version, **self.fields})
 

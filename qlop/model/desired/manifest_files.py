@@ -50,7 +50,7 @@ class SourceTree:
     commit: Commit | None = None
     """The commit that contains the files, None if they were read from a directory."""
 
-    def with_files(self, texts: Mapping[str, str]) -> "SourceTree":
+    def with_files(self, texts: Mapping[str, str]) -> SourceTree:
         """Return the tree with more files, whose paths are the keys of ``texts``."""
         files = (
             SourceFile(path=path, content=text.encode(), size_bytes=len(text.encode()))

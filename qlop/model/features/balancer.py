@@ -360,7 +360,7 @@ class ObservedBalancer:
         """Return the servers, sorted."""
         return tuple(sorted(slot.server for slot in self.slots.values() if slot.server))
 
-    def with_servers(self, servers: Iterable[Server]) -> "ObservedBalancer":
+    def with_servers(self, servers: Iterable[Server]) -> ObservedBalancer:
         """Return the balancer after a change, if all servers work and have no requests."""
         used = {one.replica: Slot(server=one, is_up=not one.is_drained) for one in servers}
         return replace(self, slots=dict.fromkeys(self.slots, Slot()) | used, is_saved=True)

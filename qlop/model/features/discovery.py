@@ -171,7 +171,7 @@ class Proposal:
         """Return whether the target has checks with this, but none of an application."""
         return bool(self.target.existing or self.checks) and not self.proof.proofs
 
-    def with_titles(self) -> "Proposal":
+    def with_titles(self) -> Proposal:
         """Return the proposal in which each page must contain its title."""
         titled = {check: replace(check, contains=title) for check, title in self.titles.items()}
         return replace(

@@ -272,7 +272,7 @@ class DumpStatus:
     """Folders among the dumps that can't be used."""
     missing_bytes: int = 0
     """Missing space for the next dump."""
-    ordered: "DumpTask | None" = None
+    ordered: DumpTask | None = None
     """How far the dump is that was ordered with a backup of the guest."""
     left_out: str = ""
     """The newer rows that a recent order has left out, until a person restores a dump."""

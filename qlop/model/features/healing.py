@@ -136,12 +136,12 @@ class HealingCase:
         """Return whether a failure that began ``at`` is a new case."""
         return self.recovered_at is not None and at - self.recovered_at >= CASE_END
 
-    def with_step(self, step: StepTaken) -> "HealingCase":
+    def with_step(self, step: StepTaken) -> HealingCase:
         """Return the case with one more step, or a new case if this one has ended."""
         before = () if self.has_ended(step.at) else self.steps
         return HealingCase(steps=(*before, step))
 
-    def with_recovery(self, at: datetime) -> "HealingCase":
+    def with_recovery(self, at: datetime) -> HealingCase:
         """Return the case after the guest has recovered."""
         helped = tuple(replace(step, has_helped=True) for step in self.steps)
         return HealingCase(steps=helped, recovered_at=at)

@@ -185,7 +185,7 @@ class CopyRun:
     steps: Mapping[str, MeasuredStep] = field(default_factory=dict)
     recoveries: Mapping[Recovery, TestResult] = field(default_factory=dict)
 
-    def with_check(self, checked: CopyChecked) -> "CopyRun":
+    def with_check(self, checked: CopyChecked) -> CopyRun:
         """Return the copy with the result of its checks. A check of another copy is ignored."""
         if checked.vmid != self.vmid:
             return self

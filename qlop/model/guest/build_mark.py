@@ -6,8 +6,7 @@ So a build continues after qlop was stopped at any step.
 
 import re
 from enum import Enum
-
-from typing_extensions import override
+from typing import override
 
 from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.guest.purpose import Purpose, copy_in, original_service, purpose_of

@@ -142,7 +142,7 @@ def count_marks(description: str) -> int:
 def _instant(text: str) -> datetime | None:
     try:
         return within_calendar(datetime.fromisoformat(text).astimezone(UTC))
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
 
 

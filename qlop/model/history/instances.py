@@ -29,12 +29,12 @@ class Instances:
     written: str = ""
     """The instance that qlop has written last, empty if it is unknown."""
 
-    def with_served(self, instance: str) -> "Instances":
+    def with_served(self, instance: str) -> Instances:
         """Return the past after a boot."""
         earlier = tuple(digest for digest in self.served if digest != instance)
         return replace(self, served=(*earlier, instance))
 
-    def with_doubtful(self, *instances: str) -> "Instances":
+    def with_doubtful(self, *instances: str) -> Instances:
         """Return the past with instances that the VM may have read."""
         return replace(self, doubtful=tuple(dict.fromkeys((*self.doubtful, *instances))))
 

@@ -8,11 +8,8 @@ mismatch that does not exist. So such an action counts as in flight until the ne
 from collections.abc import Mapping
 from dataclasses import replace
 from datetime import datetime
-from typing import TypeVar
 
-from qlop.model.history.records import OBSERVATION_TIME_MAX, History, Inflight, Intent_co
-
-_Name = TypeVar("_Name")
+from qlop.model.history.records import OBSERVATION_TIME_MAX, AnyIntended, History, Inflight
 
 
 def as_of_observation(history: History, asked_at: datetime) -> History:
@@ -34,9 +31,9 @@ def as_of_observation(history: History, asked_at: datetime) -> History:
     )
 
 
-def _ended_since(
-    ended: Mapping[_Name, Inflight[Intent_co]], asked_at: datetime
-) -> dict[_Name, Inflight[Intent_co]]:
+def _ended_since[Name, Intent: AnyIntended](
+    ended: Mapping[Name, Inflight[Intent]], asked_at: datetime
+) -> dict[Name, Inflight[Intent]]:
     return {
         subject: one
         for subject, one in ended.items()

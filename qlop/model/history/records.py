@@ -7,9 +7,7 @@ from collections.abc import Mapping
 from dataclasses import field
 from datetime import datetime, timedelta
 from enum import Enum
-from typing import Generic
-
-from typing_extensions import TypeVar
+from typing import Generic, TypeVar
 
 from qlop.model.action import expect
 from qlop.model.action.verb import LONG_COPIES, Verb

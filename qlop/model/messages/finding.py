@@ -2,8 +2,7 @@
 
 from dataclasses import dataclass
 from enum import Enum
-
-from typing_extensions import override
+from typing import override
 
 from qlop.model.ids import ActionId, VmId
 from qlop.model.value_class import value_class
@@ -87,7 +86,7 @@ class Finding:
     @staticmethod
     def error(
         code: str, message: str, *, origin: Origin | None = None, field: str = "", hint: str = ""
-    ) -> "Finding":
+    ) -> Finding:
         """Return an error."""
         return Finding(
             severity=Severity.ERROR,
@@ -101,7 +100,7 @@ class Finding:
     @staticmethod
     def warning(
         code: str, message: str, *, origin: Origin | None = None, hint: str = ""
-    ) -> "Finding":
+    ) -> Finding:
         """Return a warning."""
         return Finding(
             severity=Severity.WARNING, code=code, message=message, origin=origin, hint=hint

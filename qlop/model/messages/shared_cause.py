@@ -10,13 +10,11 @@ from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from operator import itemgetter
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from qlop.model.subject import IN_GUEST_KINDS, parse_subject
 from qlop.model.units import counted
 from qlop.model.value_class import value_class
-
-T = TypeVar("T")
 
 EACH_GUEST: Final = "NAME"
 """Stands for each subject of an item, in a sentence or in a command that takes only one name."""
@@ -50,7 +48,7 @@ The node of a reboot only says where the guest is. That of a new or moved guest 
 
 
 @value_class
-class SharedCause(Generic[T]):
+class SharedCause[T]:
     """The entries with one cause, and their texts for all of them. A single entry keeps its texts."""
 
     entries: tuple[T, ...]
@@ -69,7 +67,7 @@ class SharedCause(Generic[T]):
     """The same with only their number: ``reboot 5 guests``."""
 
 
-def shared_causes(
+def shared_causes[T](
     entries: Iterable[T],
     *,
     subject: Callable[[T], str],
@@ -164,7 +162,7 @@ def _after_subject(text: str, subject: str, guests: Collection[str]) -> _Split |
 
 
 @dataclass(frozen=True, slots=True)
-class _Member(Generic[T]):
+class _Member[T]:
     entry: T
     subject: str
     guest: str
@@ -181,11 +179,11 @@ class _Way:
     is_own: bool
 
 
-def _ways_of(member: _Member[T]) -> list[_Way]:
+def _ways_of[T](member: _Member[T]) -> list[_Way]:
     return [_Way(is_same=True, is_own=_is_own(piece, member)) for piece in member.pieces]
 
 
-def _is_own(piece: _Piece, member: _Member[T]) -> bool:
+def _is_own[T](piece: _Piece, member: _Member[T]) -> bool:
     """Return whether a piece only says who the member is. The id of an approval does."""
     if piece.kind == "vmid" or piece.verb in {"approve", "accept"}:
         return True
@@ -193,7 +191,7 @@ def _is_own(piece: _Piece, member: _Member[T]) -> bool:
 
 
 @dataclass(slots=True)
-class _Group(Generic[T]):
+class _Group[T]:
     splits: list[_Split]
     members: list[_Member[T]]
     ways: list[_Way]

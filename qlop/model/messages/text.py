@@ -35,7 +35,7 @@ def short(value: str, length_max: int = VALUE_LENGTH_MAX) -> str:
 
 def short_pair(old: str, new: str) -> tuple[str, str]:
     """Return both values in short form. If they differ only late, leave out their beginning."""
-    same = sum(1 for _ in takewhile(bool, map(str.__eq__, old, new)))
+    same = sum(1 for _ in takewhile(bool, map(str.__eq__, old, new, strict=False)))
     if max(len(old), len(new)) <= VALUE_LENGTH_MAX or same < VALUE_LENGTH_MAX // 2:
         return short(old), short(new)
     start = same - VALUE_LENGTH_MAX // 4

@@ -2,14 +2,11 @@
 
 from collections.abc import Collection, Mapping
 from dataclasses import replace
-from typing import TypeVar
 
 from qlop.model.guest.guest import Disk, GuestKind, Nic
 from qlop.model.guest.option import base_of, canonical
 from qlop.model.guest.option_table import DISK_BASES
 from qlop.model.observed.state import GuestConfig
-
-T = TypeVar("T")
 
 
 def as_running(have: GuestConfig) -> GuestConfig:
@@ -53,5 +50,5 @@ def as_written(
     return replace(have, options=options, disks=disks, nics=nics)
 
 
-def _without(values: Mapping[str, T], keys: Collection[str]) -> dict[str, T]:
+def _without[T](values: Mapping[str, T], keys: Collection[str]) -> dict[str, T]:
     return {key: value for key, value in values.items() if key not in keys}

@@ -72,7 +72,7 @@ class GuestConfig:
     """The pending options and devices that the running guest does not have at all."""
     pending_variables: tuple[str, ...] = ()
     """The names of the variables with a pending change by hand. ``options`` has only qlop's."""
-    running: "GuestConfig | None" = field(default=None, repr=False)
+    running: GuestConfig | None = field(default=None, repr=False)
     """Only the pending options, with the values that are still in effect. Predictions have None."""
 
     @property
@@ -451,7 +451,7 @@ class Observed:
         """Return when an earlier guest with this VMID was deleted, None if none is known."""
         return self.reused_vmids.value.get(vmid) if isinstance(self.reused_vmids, Known) else None
 
-    def with_offers(self) -> "Observed":
+    def with_offers(self) -> Observed:
         """Return the observation with ``offers`` in place of the answers for a plan."""
         return replace(
             self,

@@ -1,6 +1,6 @@
 """Describe a guest that is unmanaged or has an unknown owner, with the reason."""
 
-from typing_extensions import override
+from typing import override
 
 from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import NodeName, VmId

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterable
 from datetime import datetime
-from typing import TypeVar
 
 from qlop.model.ids import GuestName, OrderId, ReplicaId, ServiceName, VmId
 from qlop.model.value_class import value_class
@@ -70,9 +69,6 @@ class ReplicaOrder(BaseOrder):
         return self.service, self.index
 
 
-_AnyOrder = TypeVar("_AnyOrder", bound=BaseOrder)
-
-
-def last_to_end(orders: Iterable[_AnyOrder]) -> _AnyOrder | None:
+def last_to_end[AnyOrder: BaseOrder](orders: Iterable[AnyOrder]) -> AnyOrder | None:
     """Return the order that lasts longest, or None if there is no order."""
     return max(orders, key=lambda order: (order.until is None, order.until), default=None)

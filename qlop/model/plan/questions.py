@@ -115,7 +115,7 @@ class Questions:
     fresh_pools: bool = False
     """Read them in each observation, because a rollback is about to be sent."""
 
-    def joined(self, other: "Questions") -> "Questions":
+    def joined(self, other: Questions) -> Questions:
         """Return the questions of both."""
         more = {
             name: mine | theirs if mine else theirs
@@ -124,7 +124,7 @@ class Questions:
         }
         return replace(self, **more) if more else self
 
-    def is_answered_by(self, other: "Questions") -> bool:
+    def is_answered_by(self, other: Questions) -> bool:
         """Return whether ``other`` includes all of these questions."""
         return self is other or all(
             mine <= theirs if isinstance(mine, frozenset) else mine == theirs

@@ -64,7 +64,7 @@ class DataCopy:
     fault: str = ""
     """Why the copy can't be used."""
 
-    def or_worse(self, other: "DataCopy") -> "DataCopy":
+    def or_worse(self, other: DataCopy) -> DataCopy:
         """Return the older one of two copies. One of unknown age may be the older one."""
         if self.taken_at is None:
             return self
@@ -114,11 +114,11 @@ class Comeback:
     cds: tuple[str, ...] = ()
     """The CD drives that are emptied, because the new node lacks their files."""
 
-    def noting(self, *texts: str) -> "Comeback":
+    def noting(self, *texts: str) -> Comeback:
         """Return the row with more sentences in its note."""
         return replace(self, note=" ".join(filter(None, (self.note, *texts))))
 
-    def needing(self, chore: str) -> "Comeback":
+    def needing(self, chore: str) -> Comeback:
         """Return the row with more work for a person. The note tells it too."""
         return replace(self, chore=f"{self.chore} {chore}".strip()).noting(chore)
 

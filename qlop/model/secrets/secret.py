@@ -3,9 +3,7 @@
 import re
 from collections.abc import Mapping
 from enum import Enum
-from typing import Final
-
-from typing_extensions import override
+from typing import Final, override
 
 from qlop.model.value_class import value_class
 

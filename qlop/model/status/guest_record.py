@@ -55,7 +55,7 @@ class _ForViews:
     def labels(self) -> Labels:
         return labels_of(self._status)
 
-    def addresses(self, guest: "GuestRecord") -> tuple[GuestAddress, ...]:
+    def addresses(self, guest: GuestRecord) -> tuple[GuestAddress, ...]:
         status, vmid = self._status, guest.vmid
         entry = status.listed_checks.get(vmid) if vmid else None
         report = status.usage.addresses.get(vmid) if vmid else None
@@ -66,14 +66,14 @@ class _ForViews:
     def names_in_pve(self, guest: ObservedGuest) -> tuple[str, ...]:
         return guest.name, *self._status.seen.former_names.get(guest.vmid, ())
 
-    def checks(self, guest: "GuestRecord") -> tuple[Check, ...]:
+    def checks(self, guest: GuestRecord) -> tuple[Check, ...]:
         entry = self._status.listed_checks.get(guest.vmid) if guest.vmid else None
         if entry is not None and entry.checks:
             return entry.checks
         desired, want = self._status.desired, self._want(guest)
         return desired.services[want.service].all_checks if desired and want else ()
 
-    def _want(self, guest: "GuestRecord") -> DesiredGuest | None:
+    def _want(self, guest: GuestRecord) -> DesiredGuest | None:
         desired = self._status.desired
         return desired.guests.get(guest.declared.name) if desired and guest.declared else None
 

@@ -62,7 +62,7 @@ class Waiting:
     """qlop has not begun yet, so some requests are still to come."""
 
     @staticmethod
-    def of(verdicts: Mapping[str, Verdict], requests: Iterable[Planned]) -> "Waiting":
+    def of(verdicts: Mapping[str, Verdict], requests: Iterable[Planned]) -> Waiting:
         """Return what waits. ``verdicts`` are those on guests and on objects."""
         waiting = Waiting()
         for name, verdict in verdicts.items():

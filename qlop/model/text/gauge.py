@@ -8,7 +8,6 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from datetime import datetime
 from enum import Enum
-from typing import TypeVar
 
 from qlop.model.bugs import Part, PartKind, contained
 from qlop.model.status.status import Status
@@ -20,7 +19,6 @@ Series = Iterable[tuple[tuple[str, ...], float | None]]
 GUEST = ("guest", "service")
 """The labels of a guest. Its node is not one of them, so a migration does not reset an alert."""
 
-_T = TypeVar("_T")
 _ESCAPES = str.maketrans({"\\": r"\\", '"': r"\""})
 
 
@@ -40,11 +38,11 @@ def single(name: str, text: str, value: Callable[[Status], float], after: str = 
     return StatusGauge(name, text, (), lambda status: [((), value(status))], after)
 
 
-def of_each(
+def of_each[T](
     prefix: str,
     labels: tuple[str, ...],
-    things: Callable[[Status], Iterable[tuple[tuple[str, ...], _T]]],
-) -> Callable[[str, str, Callable[[_T], float | None]], StatusGauge]:
+    things: Callable[[Status], Iterable[tuple[tuple[str, ...], T]]],
+) -> Callable[[str, str, Callable[[T], float | None]], StatusGauge]:
     """Return what defines a gauge with a value for each of ``things``, which have label values."""
     return lambda name, text, value: StatusGauge(
         f"{prefix}_{name}",

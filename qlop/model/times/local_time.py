@@ -61,7 +61,7 @@ def parse_typed(
             zone = UTC if name == "UTC" else site_zone()
         both = [typed.replace(tzinfo=zone, fold=fold).astimezone(UTC) for fold in (0, 1)]
         shown = [at.astimezone(zone) for at in sorted(set(both))]
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise ValueError(usage) from None
     if typed.tzinfo is not None:
         raise ValueError("write an offset or the name of a zone, not both")
@@ -164,7 +164,7 @@ def with_local_times(text: str, zone: str, now: datetime) -> str:
             if day is None:
                 at += timedelta(days=round((now - at) / timedelta(days=1)))
             local = at.astimezone(ZoneInfo(zone))
-        except (ValueError, OverflowError):
+        except ValueError, OverflowError:
             return found[0]
         return f"{f'{local.date()} ' if day else ''}{local:%H:%M}{seconds or ''} {local:%Z}"
 

@@ -1,12 +1,11 @@
 """Let a pause grow with each attempt."""
 
 from datetime import timedelta
-from typing import TypeVar
-
-Pause = TypeVar("Pause", float, timedelta)
 
 
-def grown(pause: Pause, longest: Pause, times: int = 1, *, factor: float = 2) -> Pause:
+def grown[Pause: (float, timedelta)](
+    pause: Pause, longest: Pause, times: int = 1, *, factor: float = 2
+) -> Pause:
     """Return ``pause`` after it has grown ``times`` times, but at most ``longest``."""
     if pause:
         for _ in range(times):

@@ -15,7 +15,7 @@ def is_same_time(one: str, other: str, now: datetime) -> bool:
     """Return whether two time zones have the same time, now and in half a year."""
     try:
         zones = ZoneInfo(one), ZoneInfo(other)
-    except (ZoneInfoNotFoundError, ValueError):
+    except ZoneInfoNotFoundError, ValueError:
         return one == other
     days = (now, now + _HALF_A_YEAR)
     return all(
@@ -39,6 +39,6 @@ def of_nodes(zones: Mapping[NodeName, str] | None, now: datetime) -> str:
 def _exists(zone: str) -> bool:
     try:
         ZoneInfo(zone)
-    except (ZoneInfoNotFoundError, ValueError, OSError):
+    except ZoneInfoNotFoundError, ValueError, OSError:
         return False
     return True

@@ -1,7 +1,8 @@
 """Record each call that may change the cluster, before it is sent, and its answer."""
 
+from typing import override
+
 import structlog
-from typing_extensions import override
 
 from qlop.model.guest import variables
 from qlop.model.plan.plan import NOTES

@@ -142,7 +142,7 @@ class Outbox(BaseModel):
         """Forget the ends that can no longer have told any news."""
         self.ends = {key: at for key, at in self.ends.items() if now - at <= ENDS_KEPT}
 
-    def follow(self, watcher: "Outbox") -> None:
+    def follow(self, watcher: Outbox) -> None:
         """Go on from what a watcher has delivered. An open outage is sent again, or resolved."""
         undelivered = {notice.problem.key for notice in watcher.notices}
         for key, notice in watcher.reported.items():

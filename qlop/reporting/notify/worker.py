@@ -16,12 +16,11 @@ import ssl
 import sys
 from collections.abc import Mapping
 from dataclasses import asdict
-from typing import Any, Final
+from typing import Any, Final, override
 
 import apprise
 from apprise.conversion import convert_between
 from apprise.plugins.ntfy import NotifyNtfy
-from typing_extensions import override
 
 from qlop.model.bugs import origin_of
 from qlop.reporting.notify.parts import Parts, Refused

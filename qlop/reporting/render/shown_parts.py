@@ -34,7 +34,7 @@ class ShownParts:
         part = Part(PartKind.PAGE, f'"{name}" in {self._place}')
         try:
             result = work()
-        except (AmbiguousNameError, NoAnswerError, PortError):
+        except AmbiguousNameError, NoAnswerError, PortError:
             raise  # These are answers, and no bugs.
         except Exception as error:
             if not failed(part, error):

@@ -39,7 +39,7 @@ class SubjectTally:
     has_nouns: bool
 
     @staticmethod
-    def of(subjects: Iterable[str]) -> "SubjectTally":
+    def of(subjects: Iterable[str]) -> SubjectTally:
         """Return the tally for a line about all these subjects."""
         return SubjectTally(has_nouns=bool(_counts(subjects).keys() - {_GUEST}))
 

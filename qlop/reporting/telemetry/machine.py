@@ -31,7 +31,7 @@ def boot_id() -> str:
 def _line(path: Path) -> str:
     try:
         return path.read_text(encoding="ascii").strip()
-    except (OSError, UnicodeDecodeError):
+    except OSError, UnicodeDecodeError:
         return ""
 
 
@@ -40,5 +40,5 @@ def own_zone() -> str:
     name = os.environ.get("TZ") or str(Path("/etc/localtime").resolve())
     try:
         return ZoneInfo(name.lstrip(":").rpartition("zoneinfo/")[2]).key
-    except (ZoneInfoNotFoundError, ValueError, OSError):
+    except ZoneInfoNotFoundError, ValueError, OSError:
         return "UTC"

@@ -8,9 +8,7 @@ import math
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from typing import Final, TextIO
-
-from typing_extensions import override
+from typing import Final, TextIO, override
 
 WINDOW_S: Final = 300.0
 """A line is written at once. If it is repeated, it is written again after this time."""

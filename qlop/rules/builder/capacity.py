@@ -86,7 +86,7 @@ class Capacity:
         return self.arriving.get(guest.vmid, guest.node)
 
     @cached_property
-    def for_failures(self) -> "Capacity":
+    def for_failures(self) -> Capacity:
         """Return the same guests with the rarely read offers of the nodes. It asks for nothing."""
         view = copy(self)
         view.observed = self.observed.with_offers()

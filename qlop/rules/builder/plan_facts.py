@@ -3,7 +3,7 @@
 from collections.abc import Callable, Mapping
 from datetime import datetime
 from functools import cached_property, wraps
-from typing import TypeVar, cast
+from typing import cast
 
 from qlop.model.action.action_id import action_name
 from qlop.model.action.traits import TRAITS
@@ -36,9 +36,6 @@ CONSOLES = frozenset({"vncproxy", "vncshell", "termproxy", "spiceproxy", "spices
 """Tasks that run while somebody has the console of a guest open. They change nothing."""
 
 _STARTS = frozenset(verb for verb, traits in TRAITS.items() if traits.brings_up)
-
-
-T = TypeVar("T")
 
 
 class PlanFacts:
@@ -199,7 +196,7 @@ class PlanFacts:
         return self.inputs.history.has_seen_guests or self.inputs.checks_journal
 
 
-def once_per_plan(index: Callable[[PlanFacts], T]) -> Callable[[PlanFacts], T]:
+def once_per_plan[T](index: Callable[[PlanFacts], T]) -> Callable[[PlanFacts], T]:
     """Keep the result of a function of the facts, so that a rule can have an index of its own."""
 
     @wraps(index)

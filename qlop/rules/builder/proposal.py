@@ -31,7 +31,7 @@ class Proposal:
     """The action for which ``held`` awaits a window or an approval. Without it, nobody is asked."""
 
     @staticmethod
-    def hold(reason: Hold, message: str, remedy: str = "") -> "Proposal":
+    def hold(reason: Hold, message: str, remedy: str = "") -> Proposal:
         """Return a proposal without actions, and why it has none."""
         return Proposal(held=Held(reason=reason, message=message, remedy=remedy))
 

@@ -4,7 +4,6 @@ Their limits differ, but not their facts. ``own_backups`` adds what the line of 
 """
 
 from collections.abc import Collection, Mapping
-from typing import Generic, TypeVar
 
 from qlop.model.archives.archives import Archive, Verification, cluster_in, no_key_text
 from qlop.model.guest.guest import GuestKind
@@ -22,11 +21,9 @@ FUTURE = "its date is in the future, so its age is unknown"
 OTHER_MAC = "it has another MAC address, so it may be of another container"
 OF_ANOTHER_GUEST = "it is of another guest with the same VMID"
 
-Backup = TypeVar("Backup", Archive, ObservedBackup)
-
 
 @value_class
-class Judged(Generic[Backup]):
+class Judged[Backup: (Archive, ObservedBackup)]:
     """A backup with the VMID of a guest, and all that is known about it.
 
     ``refusal`` is why it is no backup of that guest. ``doubt`` is why this is not known.
@@ -71,7 +68,7 @@ class Judged(Generic[Backup]):
         return not self.damage and not self.failed_test
 
 
-def record(
+def record[Backup: (Archive, ObservedBackup)](
     facts: PlanFacts,
     vmid: VmId,
     backup: Backup,

@@ -23,7 +23,7 @@ from qlop.model.times.local_time import utc_text
 from qlop.model.value_class import value_class
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.data.disk_data import DiskData
-from qlop.rules.data.judged_backup import DAMAGED, FUTURE, Backup, Judged, record
+from qlop.rules.data.judged_backup import DAMAGED, FUTURE, Judged, record
 from qlop.rules.existence import last_seen
 from qlop.rules.ownership.catalogue import NOT_READ, Ours, SomebodyElses, Unreadable, doubt_text
 from qlop.rules.ownership.marks import config_of
@@ -334,7 +334,7 @@ class OwnBackups:
         )
         return f"`qlop restore {self._want.name}{swap} --at {backup.taken_at.isoformat()}{source}`"
 
-    def preferred(
+    def preferred[Backup: (Archive, ObservedBackup)](
         self, backups: Iterable[Judged[Backup]], at: datetime | None = None
     ) -> list[Judged[Backup]]:
         """Return first the backups of the guest that was in use at a time, the newest first.
@@ -362,7 +362,9 @@ class OwnBackups:
         if volumes := frozenset(self._to_read(usable)):
             self._builder.ask(Questions(backup_contents=volumes))
 
-    def _to_read(self, backups: Iterable[Judged[Backup]]) -> Iterator[str]:
+    def _to_read[Backup: (Archive, ObservedBackup)](
+        self, backups: Iterable[Judged[Backup]]
+    ) -> Iterator[str]:
         """Yield the backups that were read, or have to be, up to the first one that counts."""
         contents, unread = self._builder.inputs.observed.backup_contents, 1
         for one in backups:
@@ -375,7 +377,9 @@ class OwnBackups:
             if one.counts or not unread:
                 return
 
-    def _judge(self, vmid: VmId, backup: Backup, at: datetime | None = None) -> Judged[Backup]:
+    def _judge[Backup: (Archive, ObservedBackup)](
+        self, vmid: VmId, backup: Backup, at: datetime | None = None
+    ) -> Judged[Backup]:
         owner = self._builder.catalogue.owner(backup.volume, vmid, backup.notes)
         in_use, refusal, doubt = in_use_at(self.line, backup.taken_at), "", ""
         if at is None and self._builder.inputs.is_future(backup.taken_at):
@@ -434,7 +438,9 @@ def _is_copy(one: Judged[ObservedBackup], other: Judged[ObservedBackup] | None) 
     return (one.vmid, one.backup.taken_at) == (other.vmid, other.backup.taken_at)
 
 
-def best(backups: Iterable[Judged[Backup]]) -> Judged[Backup] | None:
+def best[Backup: (Archive, ObservedBackup)](
+    backups: Iterable[Judged[Backup]],
+) -> Judged[Backup] | None:
     """Return the first backup that is not refused. It may still be in doubt."""
     return next((one for one in backups if not one.refusal), None)
 

@@ -35,7 +35,7 @@ class Reach:
     step: Leftover | None = None
 
     @property
-    def after_boot(self) -> "Reach":
+    def after_boot(self) -> Reach:
         """Return how far a value that waits for a boot has got after that boot."""
         if self.leftover is not None:
             return Reach(TakesEffect.NEW_GUEST_ONLY, self.leftover.reason, self.leftover.remedy)

@@ -38,7 +38,7 @@ def store(root: Path, edit: ManifestEdit, before: bytes | None) -> bool:
             _remove_part(folder)
             try:
                 is_stored = _change(folder, name, before, edit.content)
-            except (FileExistsError, FileNotFoundError):
+            except FileExistsError, FileNotFoundError:
                 is_stored = False
             finally:
                 _remove_part(folder)

@@ -1,14 +1,12 @@
 """Read recorded answers of PVE."""
 
 from pathlib import Path
-from typing import TypeVar
 
 import orjson
 
 from qlop.model.reading import Known, Unknown
 from qlop.ports import Json
 
-T = TypeVar("T")
 FIXTURES = Path(__file__).parent / "fixtures"
 
 
@@ -25,7 +23,7 @@ def rows(name: str) -> list[dict[str, Json]]:
     return [row for row in data if isinstance(row, dict)]
 
 
-def known(reading: Known[T] | Unknown) -> T:
+def known[T](reading: Known[T] | Unknown) -> T:
     """Return the value of a reading, which must be known."""
     assert isinstance(reading, Known), reading
     return reading.value

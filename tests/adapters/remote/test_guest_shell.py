@@ -5,7 +5,6 @@ import os
 from collections.abc import Callable, Coroutine, Iterator
 from dataclasses import replace
 from pathlib import Path
-from typing import TypeVar
 
 import pytest
 
@@ -23,7 +22,6 @@ pytestmark = [
     pytest.mark.timeout(90),
 ]
 
-Found = TypeVar("Found")
 FULL = ("sh", "-c", "echo 'disk full' >&2; exit 1")
 
 
@@ -33,7 +31,7 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
         yield running
 
 
-def using(
+def using[Found](
     login: Login, work: Callable[[SshGuestShell], Coroutine[object, object, Found]]
 ) -> Found:
     async def main() -> Found:

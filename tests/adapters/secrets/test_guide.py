@@ -6,9 +6,9 @@ import socketserver
 import threading
 from collections.abc import Iterator
 from pathlib import Path
+from typing import override
 
 import pytest
-from typing_extensions import override
 
 from pvesim.messages import SimRequest, SimResponse
 from pvesim.qemu.config import stored_password

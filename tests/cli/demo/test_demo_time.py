@@ -3,9 +3,9 @@
 import asyncio
 import re
 from dataclasses import replace
+from typing import override
 
 import pytest
-from typing_extensions import override
 
 from qlop.cli.demo import demo_cluster
 from qlop.cli.demo.demo_story import Story

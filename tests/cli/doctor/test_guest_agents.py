@@ -2,8 +2,7 @@
 
 import asyncio
 from dataclasses import replace
-
-from typing_extensions import override
+from typing import override
 
 from qlop.cli.doctor import guest_agents
 from qlop.model.desired.state import Desired

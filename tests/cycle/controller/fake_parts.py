@@ -3,9 +3,7 @@
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
-from typing import cast
-
-from typing_extensions import override
+from typing import cast, override
 
 from qlop.adapters.pve.reads.limits import WantedReads
 from qlop.cycle.controller.cycle import CycleRunner

@@ -6,10 +6,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from itertools import pairwise
+from typing import override
 
 import pytest
 from structlog.testing import capture_logs
-from typing_extensions import override
 
 from qlop.adapters.pve.reads.limits import WantedReads
 from qlop.cycle.controller.cycle import CycleResult

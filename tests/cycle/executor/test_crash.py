@@ -7,9 +7,9 @@ effect of an action without an answer.
 import asyncio
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from typing import override
 
 import pytest
-from typing_extensions import override
 
 from qlop.adapters.journal.memory import MemoryJournal
 from qlop.model.action.verb import Verb

@@ -4,9 +4,9 @@ import asyncio
 from collections.abc import Sequence
 from dataclasses import replace
 from datetime import timedelta
+from typing import override
 
 import pytest
-from typing_extensions import override
 
 from qlop.adapters.journal.memory import MemoryJournal
 from qlop.model.action.verb import Verb

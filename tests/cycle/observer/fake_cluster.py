@@ -5,8 +5,7 @@ from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
-
-from typing_extensions import override
+from typing import override
 
 from qlop.adapters.pve.reads.limits import ObserverLimits, WantedReads
 from qlop.cycle.observer.observer import Observer

@@ -3,9 +3,9 @@
 import asyncio
 import contextlib
 from collections.abc import Callable
+from typing import override
 
 import pytest
-from typing_extensions import override
 
 from qlop.cycle.observer.cluster.guest_reader import FAILURES_MAX
 from qlop.model.guest.guest import Power

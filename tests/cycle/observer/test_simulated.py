@@ -1,8 +1,7 @@
 """The observer with the simulated cluster, including calls and parsers."""
 
 import asyncio
-
-from typing_extensions import override
+from typing import override
 
 from pvesim import cluster_spec
 from pvesim.accidents import commands

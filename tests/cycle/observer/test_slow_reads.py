@@ -2,8 +2,7 @@
 
 import asyncio
 from datetime import timedelta
-
-from typing_extensions import override
+from typing import override
 
 from qlop.adapters.pve.reads.limits import ObserverLimits
 from qlop.model.guest.guest import Power

@@ -1,8 +1,7 @@
 """Detect changes that harm guests, such as downtime or duplicate addresses."""
 
 from collections.abc import Callable, Collection, Iterator
-
-from typing_extensions import override
+from typing import override
 
 from pvesim.core.engine import World
 from pvesim.core.state import Guest

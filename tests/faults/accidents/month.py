@@ -15,9 +15,7 @@ from collections.abc import Mapping, Sequence
 from concurrent.futures import ProcessPoolExecutor
 from dataclasses import replace
 from functools import partial
-from typing import Any
-
-from typing_extensions import override
+from typing import Any, override
 
 from pvesim.cluster_spec import GuestSpec
 from qlop.cycle.controller.cycle import CycleResult

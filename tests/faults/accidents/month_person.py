@@ -10,9 +10,7 @@ import re
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from dataclasses import replace
-from typing import Any
-
-from typing_extensions import override
+from typing import Any, override
 
 from qlop.cli import check_results
 from qlop.cli.recovery.follow_site import ORDERED_FOR

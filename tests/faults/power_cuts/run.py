@@ -5,8 +5,7 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-
-from typing_extensions import override
+from typing import override
 
 from qlop.adapters.settings.reporting import NotifySettings
 from qlop.cli.terminal import CommandError

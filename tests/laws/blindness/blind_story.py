@@ -4,8 +4,7 @@ import asyncio
 import functools
 from collections.abc import Iterator
 from dataclasses import replace
-
-from typing_extensions import override
+from typing import override
 
 from qlop.cycle.controller.cycle import CycleResult
 from qlop.model.features.backups import BackupState
@@ -27,7 +26,7 @@ _GREEN = frozenset({"matches", "backup good", "survive ready", "drained"})
 class _BlindRun(stage.StoryRun):
     """A story with a fault. If a delay makes one of its steps impossible, it ends there."""
 
-    def __init__(self, *arguments, fault: Fault | None, seeing: "_BlindRun | None") -> None:
+    def __init__(self, *arguments, fault: Fault | None, seeing: _BlindRun | None) -> None:
         super().__init__(*arguments)
         self._fault, self._seeing = fault, seeing
         self._blind: BlindApi | None = None

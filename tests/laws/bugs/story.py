@@ -209,7 +209,7 @@ def probes_of(site: InheritedSite) -> dict[str, int]:
     for path in ("/readyz", "/cluster-ok"):
         try:
             answers[path] = site._request(socket, f"GET {path}", b"", 10)[0]  # noqa: SLF001
-        except (OSError, IndexError):  # The daemon has ended, or has closed the connection.
+        except OSError, IndexError:  # The daemon has ended, or has closed the connection.
             answers[path] = 0
     return answers
 

@@ -2,7 +2,6 @@
 
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import TypeVar
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -11,11 +10,8 @@ from qlop.cycle.planner import planner
 from tests.laws.support.shared_worlds import PlannedWorld, for_all
 from tests.strategies.worlds import World, worlds
 
-K = TypeVar("K")
-V = TypeVar("V")
 
-
-def _shuffled(mapping: Mapping[K, V], data: st.DataObject) -> dict[K, V]:
+def _shuffled[K, V](mapping: Mapping[K, V], data: st.DataObject) -> dict[K, V]:
     keys = data.draw(st.permutations(list(mapping)))
     return {key: mapping[key] for key in keys}
 

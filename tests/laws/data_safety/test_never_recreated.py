@@ -3,7 +3,6 @@
 from collections.abc import Iterable
 from dataclasses import replace
 from datetime import timedelta
-from typing import TypeVar
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -40,10 +39,8 @@ TASKS = [
     for number in (1, 2)
 ]
 
-Item = TypeVar("Item", GuestName, Replica)
 
-
-def some(items: Iterable[Item]) -> st.SearchStrategy[set[Item]]:
+def some[Item: (GuestName, Replica)](items: Iterable[Item]) -> st.SearchStrategy[set[Item]]:
     """Return any subset, including the empty one."""
     found = sorted(items)
     return st.sets(st.sampled_from(found)) if found else st.just(set())

@@ -8,8 +8,7 @@ import asyncio
 import re
 from dataclasses import dataclass, field, replace
 from random import Random
-
-from typing_extensions import override
+from typing import override
 
 from pvesim.cluster_spec import AclSpec, ClusterSpec, UserSpec
 from pvesim.core.roles import ALL

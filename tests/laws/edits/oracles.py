@@ -8,8 +8,7 @@ import re
 from collections import Counter
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field, replace
-
-from typing_extensions import override
+from typing import override
 
 from pvesim.core.engine import World
 from pvesim.guests import applications

@@ -50,7 +50,7 @@ def as_root(site: Site, command: str) -> bool:
     return True
 
 
-def _edit(edits: str) -> "Remedy":
+def _edit(edits: str) -> Remedy:
     """Return the remedy that makes these edits. ``~`` is the entry of the group ``slot``."""
 
     def remedy(site: Site, _vmid: int, found: re.Match[str]) -> bool:

@@ -7,9 +7,9 @@ writes nothing more.
 import asyncio
 from collections.abc import Callable, Coroutine, Sequence
 from dataclasses import dataclass, field
+from typing import override
 
 import structlog
-from typing_extensions import override
 
 from pvesim.cluster import Cluster
 from pvesim.cluster_spec import DEFAULT_TOKEN, ClusterSpec, hospital

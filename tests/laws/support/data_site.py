@@ -9,8 +9,7 @@ import shlex
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import replace
-
-from typing_extensions import override
+from typing import override
 
 from pvesim.backup import archives
 from pvesim.cluster import Cluster

@@ -9,8 +9,7 @@ from contextlib import suppress
 from dataclasses import replace
 from datetime import timedelta
 from functools import cache
-
-from typing_extensions import override
+from typing import override
 
 from pvesim import cluster_spec
 from pvesim.accidents import commands

@@ -8,8 +8,7 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import cache
-
-from typing_extensions import override
+from typing import override
 
 from qlop.cli.terminal import CommandError
 from qlop.cycle.command_rules import renaming

@@ -3,9 +3,9 @@
 import asyncio
 from collections.abc import Awaitable
 from datetime import UTC, datetime, timedelta
+from typing import override
 
 import pytest
-from typing_extensions import override
 
 from pvesim.http.http import HttpAnswer, HttpRequest
 from pvesim.http.proxy import Proxy

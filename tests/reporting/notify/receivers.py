@@ -9,10 +9,10 @@ import ssl
 import threading
 from collections.abc import Iterator
 from email.message import EmailMessage
+from typing import override
 
 from aiosmtpd.controller import Controller
 from aiosmtpd.smtp import AuthResult, Envelope
-from typing_extensions import override
 
 from tests.adapters.pve.http.https_server import Certificate
 

@@ -8,10 +8,10 @@ import threading
 from collections.abc import Callable, Iterator
 from dataclasses import asdict, replace
 from pathlib import Path
+from typing import override
 
 import apprise
 import pytest
-from typing_extensions import override
 
 from qlop.model.ids import GuestName
 from qlop.model.status.topic import Topic

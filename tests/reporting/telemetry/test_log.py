@@ -5,11 +5,11 @@ import json
 import logging
 import warnings
 from collections.abc import Iterator, Mapping
+from typing import override
 
 import pytest
 import structlog
 from pydantic import SecretStr
-from typing_extensions import override
 
 from qlop.adapters.settings.reporting import LogFormat, LogLevel
 from qlop.model.secrets.masking import Masker, is_secret_name

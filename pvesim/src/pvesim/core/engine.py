@@ -166,7 +166,7 @@ class World:
     """Workers that died with their node. Python would close a dropped generator, and its
     ``finally`` blocks would clean up."""
     real: RealSystems | None = None
-    on_boot: Callable[["World", Guest], None] = lambda _, __: None
+    on_boot: Callable[[World, Guest], None] = lambda _, __: None
     """Called when the operating system of a VM begins to boot."""
     image_flaws: frozenset[Flaw] = frozenset()
     """The flaws that a cloud image has if it is imported now."""

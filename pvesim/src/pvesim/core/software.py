@@ -201,7 +201,7 @@ class Software:
         """Return whether the agent is from QEMU 8 or newer. Some of its answers differ."""
         return int(self.agent.partition(".")[0]) >= 8
 
-    def with_unit(self, unit: Unit) -> "Software":
+    def with_unit(self, unit: Unit) -> Software:
         """Return the software with this service added, or replaced if the name exists."""
         if any(one.name == unit.name and one.protocols for one in self.units):
             kept = tuple(unit if one.name == unit.name else one for one in self.units)

@@ -128,11 +128,11 @@ class Work:
         """Return the working time until ``at``."""
         return max(0.0, min(at, self.still_since) - self.since)
 
-    def stopped(self, at: float) -> "Work":
+    def stopped(self, at: float) -> Work:
         """Return the work paused at ``at``, or unchanged if it is paused already."""
         return replace(self, still_since=min(at, self.still_since))
 
-    def resumed(self, at: float) -> "Work":
+    def resumed(self, at: float) -> Work:
         """Return the work resumed at ``at``."""
         return Work(since=self.since + max(0.0, at - self.still_since))
 
@@ -512,7 +512,7 @@ class Node:
         return tuple(map(int, self.version.split(".")))
 
 
-Worker = Generator[float, None, None]
+Worker = Generator[float]
 """The body of a task. It yields the seconds until its next step."""
 
 

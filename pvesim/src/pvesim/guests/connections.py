@@ -36,7 +36,7 @@ class Accepted:
     headers: str = ""
     """The header lines of a static file."""
 
-    def at(self, path: str) -> "Accepted":
+    def at(self, path: str) -> Accepted:
         """Return the connection as an HTTP request for ``path`` sees it."""
         if (page := start_pages.at(self.pages, path)) is None:
             return self

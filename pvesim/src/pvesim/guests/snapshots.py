@@ -154,7 +154,7 @@ def _take(call: Call, task: Task, name: str) -> Worker:
     world.release_lock(task, guest_lock(call.vmid))
     try:
         yield from _freeze_and_copy(call, task, guest, name)
-    except (ApiError, TaskError):
+    except ApiError, TaskError:
         _drop(world, guest, guest.config, name)
         guest.snapshots.pop(name, None)
         guest.config.pop("lock", None)

@@ -62,7 +62,7 @@ class GuestPorts:
             self._held.add(writer)
             try:
                 await self._answer(guest, place[1], reader, writer)
-            except (OSError, asyncio.IncompleteReadError, asyncio.LimitOverrunError, TimeoutError):
+            except OSError, asyncio.IncompleteReadError, asyncio.LimitOverrunError, TimeoutError:
                 pass  # The client has disconnected, or does not speak HTTP.
             finally:
                 self._held.discard(writer)

@@ -14,8 +14,7 @@ from dataclasses import dataclass, field
 from email.utils import formatdate
 from enum import Enum
 from functools import lru_cache
-
-from typing_extensions import override
+from typing import override
 
 from pvesim.http.form_decoding import MAX_BODY_BYTES
 
@@ -120,7 +119,7 @@ class Connection(asyncio.Protocol):
         self,
         responder: Responder,
         now: Callable[[], float],
-        on_end: Callable[["Connection"], None],
+        on_end: Callable[[Connection], None],
         *,
         is_plain: bool = False,
     ) -> None:
@@ -165,7 +164,7 @@ class Connection(asyncio.Protocol):
         """Close the connection at once."""
         if self._transport is not None:
             self._transport.abort()
-            self._transport = None  # In Python 3.11, a second abort of TLS can fail.
+            self._transport = None
 
     def drop(self) -> None:
         """Close the connection at once, and cancel its running call."""

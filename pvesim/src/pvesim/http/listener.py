@@ -68,7 +68,7 @@ class Listener:
         try:
             async with asyncio.timeout(IDLE_S):
                 first = await _first_byte(client)
-        except (OSError, TimeoutError):
+        except OSError, TimeoutError:
             client.close()  # The client has disconnected, or sends nothing.
             return
         except asyncio.CancelledError:

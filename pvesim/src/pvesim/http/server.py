@@ -19,8 +19,7 @@ import threading
 import time
 from collections.abc import Iterator
 from pathlib import Path
-
-from typing_extensions import override
+from typing import override
 
 from pvesim.accidents import commands
 from pvesim.cluster import Cluster
@@ -205,7 +204,7 @@ class SimServer:
             self._temporary.cleanup()
 
     @contextlib.contextmanager
-    def in_background(self) -> Iterator["SimServer"]:
+    def in_background(self) -> Iterator[SimServer]:
         """Serve from a separate thread while the block runs."""
         ready = threading.Event()
         runner = asyncio.Runner(loop_factory=asyncio.new_event_loop)

@@ -100,7 +100,7 @@ def post(call: Call) -> Json:
     return call.fork("qmconfig", call.vmid, lambda task: _work(call, task, change))
 
 
-def _work(call: Call, task: Task, change: "_Change") -> Worker:
+def _work(call: Call, task: Task, change: _Change) -> Worker:
     yield from call.world.hold(task, guest_lock(call.vmid))
     _check_config(call, change)
     task.say(change.line)

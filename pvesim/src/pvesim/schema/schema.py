@@ -70,8 +70,8 @@ class Route:
 
 @dataclass(slots=True)
 class _Branch:
-    literal: dict[str, "_Branch"] = field(default_factory=dict)
-    variable: tuple[str, "_Branch"] | None = None
+    literal: dict[str, _Branch] = field(default_factory=dict)
+    variable: tuple[str, _Branch] | None = None
     routes: dict[str, Route] = field(default_factory=dict)
 
 

@@ -27,7 +27,7 @@ class Connection:
     """The address of the simulated mirror. ``/HOST/PATH`` there is the file of that URL."""
 
     @classmethod
-    def of(cls, document: Mapping[str, Any]) -> "Connection":
+    def of(cls, document: Mapping[str, Any]) -> Connection:
         """Return the connection in ``document``.
 
         Raises:

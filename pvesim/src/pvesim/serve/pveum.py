@@ -63,7 +63,7 @@ def main(program: str, arguments: list[str]) -> int:
     output_format = call[2].pop("output-format", "")
     try:
         status, data = _call(*call)
-    except (OSError, http.client.HTTPException):
+    except OSError, http.client.HTTPException:
         status, data = 0, "The first node of the simulated cluster does not answer."
     if status != http.client.OK:
         sys.stderr.write(f"{data}\n")

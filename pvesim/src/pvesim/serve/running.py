@@ -89,7 +89,7 @@ def find(directory: Path) -> Connection:
     """
     try:
         return Connection.of(json.loads((directory / STATE_FILE).read_text(encoding="utf-8")))
-    except (OSError, ValueError, KeyError, TypeError):
+    except OSError, ValueError, KeyError, TypeError:
         raise PvesimError(
             f"No simulated cluster runs in {directory}. To start one: pvesim"
         ) from None
@@ -113,7 +113,7 @@ def do(where: Connection, words: Sequence[str]) -> str:
         connection.request("POST", address.path, body=command.encode())
         response = connection.getresponse()
         text = response.read().decode(errors="replace").strip()
-    except (OSError, http.client.HTTPException):
+    except OSError, http.client.HTTPException:
         raise PvesimError("The simulated cluster does not answer. Is it still running?") from None
     finally:
         connection.close()

@@ -56,7 +56,7 @@ def run(session: Session, words: Sequence[str], streams: Streams) -> int:
                 lambda text: _shell(session, ["sh", "-c", text], Streams()),
             )
         return programs.ALL.get(name, programs.ALL["true"])(session, list(words[1:]), streams)
-    except (IndexError, KeyError, StopIteration, ValueError, re.error):
+    except IndexError, KeyError, StopIteration, ValueError, re.error:
         streams.complain(f"{name}: invalid arguments")
         return _WRONG_USAGE
 

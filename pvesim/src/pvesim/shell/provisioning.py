@@ -28,7 +28,7 @@ def tar(session: Session, words: list[str], streams: Streams) -> int:
                     path = f"{folder}/{entry.name}"
                     files.make_directory(session.world, session.guest, path.rpartition("/")[0])
                     effects.save(session, path, content.read())
-    except (tarfile.TarError, EOFError):
+    except tarfile.TarError, EOFError:
         streams.complain("tar: This does not look like a tar archive")
         return _FAILED
     return 0

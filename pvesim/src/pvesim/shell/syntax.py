@@ -39,7 +39,7 @@ class Command:
 class Group:
     """Commands in parentheses or braces."""
 
-    body: "Steps"
+    body: Steps
     redirections: tuple[Redirection, ...]
 
 
@@ -47,8 +47,8 @@ class Group:
 class Loop:
     """``while`` and ``until``."""
 
-    condition: "Steps"
-    body: "Steps"
+    condition: Steps
+    body: Steps
     ends_with: bool
     """Whether the loop ends when its condition is true."""
     redirections: tuple[Redirection, ...]
@@ -60,7 +60,7 @@ class Each:
 
     name: str
     words: tuple[str, ...]
-    body: "Steps"
+    body: Steps
     redirections: tuple[Redirection, ...]
 
 
@@ -68,7 +68,7 @@ class Each:
 class Branches:
     """``if``: pairs of a condition and its commands. ``else`` has an empty condition."""
 
-    pairs: tuple[tuple["Steps", "Steps"], ...]
+    pairs: tuple[tuple[Steps, Steps], ...]
     redirections: tuple[Redirection, ...]
 
 

@@ -107,7 +107,7 @@ def parse_balancer(
         certificates = {
             path: (_time(start), _time(end)) for path, start, end in _CERTIFICATE.findall(rest)
         }
-    except (KeyError, ValueError, csv.Error):
+    except KeyError, ValueError, csv.Error:
         return Unknown("the answer of HAProxy is invalid")
     servers = ObservedBalancer(slots=slots).servers
     is_saved = before.startswith(digest_of(servers)) if before else not servers

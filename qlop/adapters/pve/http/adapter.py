@@ -6,11 +6,10 @@ import socket
 import ssl
 import time
 from http.client import HTTPResponse
-from typing import Any
+from typing import Any, override
 
 from requests import PreparedRequest
 from requests.adapters import HTTPAdapter
-from typing_extensions import override
 from urllib3.connection import HTTPSConnection
 
 from qlop.adapters.pve.http import tls

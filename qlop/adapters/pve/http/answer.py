@@ -48,7 +48,7 @@ def date_of(header: str | None) -> datetime | None:
     """Return the time in a ``Date`` header, None if it is missing or invalid."""
     try:
         found = parsedate_to_datetime(header or "")
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
     return found if found.tzinfo is not None else None
 
@@ -106,7 +106,7 @@ def utf8_reason(reason: str | None) -> str:
     text = reason or ""
     try:
         return text.encode("latin-1").decode("utf-8")
-    except (UnicodeEncodeError, UnicodeDecodeError):
+    except UnicodeEncodeError, UnicodeDecodeError:
         return text
 
 

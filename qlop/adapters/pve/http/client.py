@@ -20,10 +20,9 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager, suppress
 from datetime import datetime
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, override
 
 import structlog
-from typing_extensions import override
 
 from qlop.adapters.pve.calls import read_calls
 from qlop.adapters.pve.http import call_log, tls
@@ -464,7 +463,7 @@ class ProxmoxerApi(PveApi):
             self._turns = loop, asyncio.Semaphore(WORKERS)
         return self._turns[1]
 
-    def _sessions(self) -> "Exchanges":
+    def _sessions(self) -> Exchanges:
         """Return the sender of changes. Commands that only read save the time for its import."""
         if self._exchanges is None:
             from qlop.adapters.pve.http.session import Exchanges  # noqa: PLC0415

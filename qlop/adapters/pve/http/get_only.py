@@ -1,6 +1,6 @@
 """Call the PVE API in a way that can change nothing, whatever the token may do."""
 
-from typing_extensions import override
+from typing import override
 
 from qlop.adapters.pve.http.client import ProxmoxerApi
 from qlop.ports import ErrorKind, Json, Method, PortError, PveCall

@@ -99,7 +99,7 @@ class Reader:
             f"{_HEADERS}Authorization: PVEAPIToken={token}\r\n\r\n"
         ).encode()
 
-    def _kept(self, authority: str) -> "_Connection | None":
+    def _kept(self, authority: str) -> _Connection | None:
         """Return an idle connection. PVE closes them after five seconds."""
         idle = self._idle[authority]
         while idle:
@@ -109,7 +109,7 @@ class Reader:
             connection.close()
         return None
 
-    async def _connect(self, authority: str, timeout_s: float) -> "_Connection":
+    async def _connect(self, authority: str, timeout_s: float) -> _Connection:
         limit_s = max(0.1, min(wire.CONNECT_TIMEOUT_S, timeout_s))
         opening = self._threads.submit(self._open, self._addresses[authority], limit_s)
         try:

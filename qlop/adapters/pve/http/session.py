@@ -14,10 +14,9 @@ import time
 import warnings
 from collections.abc import Callable, Iterator
 from http.client import HTTPException
-from typing import Any
+from typing import Any, override
 
 from requests import ConnectTimeout, RequestException, Response, Session
-from typing_extensions import override
 from urllib3.exceptions import HTTPError
 
 from qlop.adapters.pve.http import no_answer, wire
@@ -125,7 +124,7 @@ class Exchanges:
             session.adapter.abort()
             session.close()
 
-    def _session(self, authority: str) -> "_Session":
+    def _session(self, authority: str) -> _Session:
         sessions: dict[str, _Session] = self._of_thread.__dict__.setdefault("sessions", {})
         if authority not in sessions:
             session = _Session(TrustingAdapter(self._context, self._pins))
@@ -162,7 +161,7 @@ class _Session(ProxmoxHttpSession):  # type: ignore[misc] # proxmoxer has no typ
     @override
     def request(
         self, method: str, url: str, data: object = None, params: object = None, **_: object
-    ) -> "_Received":
+    ) -> _Received:
         left_s = max(0.1, self.adapter.deadline - time.monotonic())
         response: Response = super().request(
             method,
@@ -226,6 +225,6 @@ class _Received:
         self.answer = answer
 
     @staticmethod
-    def loads(response: "_Received") -> HttpAnswer:
+    def loads(response: _Received) -> HttpAnswer:
         """Return the raw answer. proxmoxer also uses this class as the serializer."""
         return response.answer

@@ -10,9 +10,7 @@ import ssl
 import time
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
-
-from typing_extensions import override
+from typing import Any, override
 
 from qlop.adapters.system.tls import client_context, unverified_context
 

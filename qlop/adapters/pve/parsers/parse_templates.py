@@ -33,7 +33,7 @@ def parse_boot_report(output: str) -> BootReport:
 def _errors(text: str) -> list[str] | None:
     try:
         errors = json.loads(text)["v1"]["errors"]
-    except (ValueError, LookupError, TypeError, RecursionError):
+    except ValueError, LookupError, TypeError, RecursionError:
         return None
     return [str(one) for one in errors[:_ERRORS_MAX]] if isinstance(errors, list) else None
 

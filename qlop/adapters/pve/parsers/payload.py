@@ -67,7 +67,7 @@ def values_of(rows: Sequence[Row], keys: Iterable[str]) -> Iterator[tuple[Json, 
     return zip(*(map(dict.get, objects, repeat(key)) for key in keys), strict=True)
 
 
-def parse_rows(rows: Iterable[Row], parse: Callable[[Row], T]) -> tuple[list[T], list[str]]:
+def parse_rows[T](rows: Iterable[Row], parse: Callable[[Row], T]) -> tuple[list[T], list[str]]:
     """Return the results of ``parse`` for the valid rows, and the errors of the others."""
     found: list[T] = []
     errors: list[str] = []
@@ -179,7 +179,7 @@ def instant(row: Row, key: str) -> datetime | None:
         return None
     try:
         return within_calendar(datetime.fromtimestamp(seconds, UTC))
-    except (OverflowError, ValueError, OSError):
+    except OverflowError, ValueError, OSError:
         raise FormatError(f"{key}: {seconds} is not a time") from None
 
 

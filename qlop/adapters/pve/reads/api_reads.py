@@ -3,7 +3,6 @@
 import asyncio
 from collections.abc import Callable
 from functools import partial
-from typing import TypeVar
 
 from qlop.adapters.pve.calls import read_calls
 from qlop.adapters.pve.parsers import parse_config, vmlist
@@ -14,8 +13,6 @@ from qlop.model.observed.state import GuestConfig
 from qlop.model.reading import Known, Unknown
 from qlop.model.value_class import value_class
 from qlop.ports import Json, PortError, PveApi, PveCall, RemoteShell
-
-T = TypeVar("T")
 
 TIMEOUT_S = 60.0
 """The HTTP client has its own time limits. This one only keeps a cycle from hanging."""
@@ -65,7 +62,7 @@ async def read(api: PveApi, call: PveCall, timeout_s: float = TIMEOUT_S) -> Know
         return Unknown(f"{call.path}: no answer in {timeout_s:.0f} s")
 
 
-async def ask(
+async def ask[T](
     api: PveApi,
     call: PveCall,
     parse: Callable[[Json], Known[T] | Unknown],

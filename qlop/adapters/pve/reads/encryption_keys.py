@@ -10,7 +10,6 @@ import asyncio
 import re
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import TypeVar
 
 from qlop.adapters.pve.calls import read_calls
 from qlop.adapters.pve.parsers import parse_archives
@@ -25,7 +24,6 @@ TIMEOUT_S = 30.0
 OPEN_TIMEOUT_S = 10.0
 KEY_ERROR = re.compile("wrong key|missing key|no encryption key file")
 
-Backup = TypeVar("Backup", Archive, ObservedBackup)
 Keys = Known[Mapping[StorageId, str]] | Unknown
 
 
@@ -34,7 +32,7 @@ async def read(api: PveApi) -> Keys:
     return await api_reads.ask(api, read_calls.storages(), parse_archives.parse_keys, TIMEOUT_S)
 
 
-async def checked(
+async def checked[Backup: (Archive, ObservedBackup)](
     api: PveApi, backups: tuple[Backup, ...], keys: Keys | None = None
 ) -> Known[tuple[Backup, ...]] | Unknown:
     """Return the result of ``compared``. Nothing is read unless a backup is encrypted."""
@@ -59,7 +57,7 @@ async def _opens(api: PveApi, node: NodeName, volume: str) -> bool | None:
     return False if KEY_ERROR.search(answer.reason) else None
 
 
-def compared(
+def compared[Backup: (Archive, ObservedBackup)](
     backups: tuple[Backup, ...], keys: Keys, tried: Mapping[tuple[StorageId, str], bool]
 ) -> Known[tuple[Backup, ...]] | Unknown:
     """Return the backups. Those that their storage can't decrypt have ``KEY_MISSING``.

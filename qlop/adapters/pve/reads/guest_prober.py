@@ -6,8 +6,7 @@ the status of the answer. curl speaks few of the protocols, so a ``ProtocolCheck
 
 from collections.abc import Mapping
 from datetime import timedelta
-
-from typing_extensions import override
+from typing import override
 
 from qlop.adapters.pve.reads import guest_agent
 from qlop.model.guest.health import GOOD, Answer, HttpCheck, NetworkCheck, Reply

@@ -1,7 +1,5 @@
 """Read one guest directly from its node, without any cache."""
 
-from typing import TypeVar
-
 from qlop.adapters.pve.calls import read_calls
 from qlop.adapters.pve.parsers import boot_record, parse_config, parse_resources
 from qlop.adapters.pve.parsers.parse_resources import GuestStatus
@@ -12,13 +10,11 @@ from qlop.model.observed.state import GuestConfig
 from qlop.model.reading import Known, Unknown
 from qlop.ports import ErrorKind, PortError, PveApi
 
-T = TypeVar("T")
-
 HIBERNATED = "suspended"
 """The lock of a VM whose memory is saved on disk. Starting the VM removes it."""
 
 
-def value_of(reading: Known[T] | Unknown) -> T:
+def value_of[T](reading: Known[T] | Unknown) -> T:
     """Return the value of an answer.
 
     Raises:

@@ -175,7 +175,7 @@ def _list_with(file: str) -> FileList:
     return StorageId(storage), VmId(owner) if owner else "images"
 
 
-def _reasons(
+def _reasons[T](
     what: str, places: Sequence[str], answers: Sequence[Known[T] | Unknown]
 ) -> Iterator[str]:
     for place, answer in zip(places, answers, strict=True):

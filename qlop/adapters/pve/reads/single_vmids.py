@@ -8,13 +8,11 @@ only the backups of that guest (``list_volumes`` in PVE/Storage/PBSPlugin.pm).
 import asyncio
 from collections.abc import Awaitable, Callable, Container, Iterable
 from itertools import islice
-from typing import Final, TypeVar
+from typing import Final
 
 from qlop.adapters.system import progress
 from qlop.model.ids import VmId
 from qlop.model.reading import Known, Unknown
-
-T = TypeVar("T")
 
 PLUGINS: Final = frozenset({"pbs"})
 """The storage types for which one VMID is faster than all."""
@@ -23,7 +21,7 @@ UNUSED_MAX: Final = 100
 """A range is left after so many unused VMIDs in a row. New guests get the lowest free one."""
 
 
-async def read(
+async def read[T](
     of_vmid: Callable[[VmId], Awaitable[Known[tuple[T, ...]] | Unknown]],
     ranges: Iterable[Iterable[int]],
     guests: Container[VmId],

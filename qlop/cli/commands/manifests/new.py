@@ -155,7 +155,7 @@ def _check_usage(name: str, wishes: Wishes, *, dry_run: bool) -> None:
         )
 
 
-def _manifests(root: Path, wishes: Wishes) -> "SourceTree":
+def _manifests(root: Path, wishes: Wishes) -> SourceTree:
     from qlop.cli.commands.ownership import import_
     from qlop.reporting.render.finding import findings_lines
 
@@ -166,7 +166,7 @@ def _manifests(root: Path, wishes: Wishes) -> "SourceTree":
     return tree
 
 
-def _cluster_file(tree: "SourceTree", offer: "Offer", *, may_write: bool) -> dict[str, str]:
+def _cluster_file(tree: SourceTree, offer: Offer, *, may_write: bool) -> dict[str, str]:
     """Return a file with the Cluster document, if the manifests have none."""
     from qlop.cli.commands.ownership.import_ import DEFAULT_CLUSTER
     from qlop.cycle.controller.importing.import_files import CLUSTER_FILE

@@ -123,7 +123,7 @@ def _is_proposal(
     return len(commits) > 1
 
 
-def manifests_at(settings: "Settings", revision: str) -> "SourceTree":
+def manifests_at(settings: Settings, revision: str) -> SourceTree:
     """Return the manifests of a branch, tag or commit, from the repository or directory in use."""
     import asyncio
 
@@ -135,7 +135,7 @@ def manifests_at(settings: "Settings", revision: str) -> "SourceTree":
 
 
 def _new_plan(
-    own: "Settings", directory: Path | None, revision: str, out: Path | None, review: str
+    own: Settings, directory: Path | None, revision: str, out: Path | None, review: str
 ) -> tuple[DaemonReply, bool]:
     """Read the cluster, and return a plan. Also write it to the file ``out``.
 

@@ -4,7 +4,6 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Generic, TypeVar
 
 from pydantic import TypeAdapter, ValidationError
 
@@ -16,13 +15,11 @@ from qlop.cycle.controller.lease.file_lease import FileLease
 from qlop.model.text.json_value import json_value
 from qlop.reporting.audit_trail.writer import Trail
 
-Record = TypeVar("Record")
-
 BYTES_MAX = 16 * 1024**2
 
 
 @dataclass(frozen=True, slots=True)
-class RecordFile(Generic[Record]):
+class RecordFile[Record]:
     """The file of one copy. Only one process has it at a time."""
 
     path: Path
@@ -45,7 +42,7 @@ class RecordFile(Generic[Record]):
         )
 
 
-def parse(path: Path, form: TypeAdapter[Record], text: bytes) -> Record:
+def parse[Record](path: Path, form: TypeAdapter[Record], text: bytes) -> Record:
     """Return the record in the text of the file ``path``.
 
     Raises:
@@ -61,7 +58,7 @@ def parse(path: Path, form: TypeAdapter[Record], text: bytes) -> Record:
 
 
 @contextmanager
-def locked(
+def locked[Record](
     settings: Settings, name: str, kind: type[Record], trail: Trail
 ) -> Iterator[RecordFile[Record]]:
     """Yield the file of the copy ``name``.

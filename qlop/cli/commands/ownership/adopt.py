@@ -12,7 +12,7 @@ from qlop.cli.ownership import leave, new_manifests, offer_checks, run_adoption
 from qlop.cli.ownership.run_adoption import MarkOrder
 from qlop.cli.terminal import CommandError
 from qlop.cycle.command_rules import adopting
-from qlop.cycle.command_rules.adopting import ORDERED_FOR, Guest
+from qlop.cycle.command_rules.adopting import ORDERED_FOR, ManagedGuest
 from qlop.cycle.controller.cycle import CycleResult
 from qlop.cycle.observer.observer import ObserverCache
 from qlop.cycle.planner import adopt_guest
@@ -183,7 +183,9 @@ def _adoptable(
     return chosen, adopting.without_manifest(inputs, rest, previews), checked, cache
 
 
-def _resolved(seen: CycleResult, guests: Iterable[Guest], names: Sequence[str]) -> list[str]:
+def _resolved(
+    seen: CycleResult, guests: Iterable[ManagedGuest | AdoptionPreview], names: Sequence[str]
+) -> list[str]:
     """Return ``names`` in the form that ``choose`` knows. A removed guest is known by its VMID."""
     by_vmid: dict[VmId | None, str] = {guest.vmid: str(guest.vmid) for guest in guests}
     found = (arguments.found_in(seen, name) for name in names)

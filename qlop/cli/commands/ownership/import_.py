@@ -274,7 +274,7 @@ def _with_listed_checks(observed: Observed, settings: Settings) -> Observed:
     path = settings.checks_file
     try:
         entries = loaded_from(path).entries
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         entries = ()
     except OSError:
         entries = None

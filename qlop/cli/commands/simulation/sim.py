@@ -104,7 +104,7 @@ def serve(
     with tempfile.TemporaryDirectory(prefix="qlop-sim-") as sockets, ExitStack() as stack:
         stack.enter_context(demo_network.simulated(server.cluster.world, Path(sockets)))
 
-        def ready(connection: "Connection") -> None:
+        def ready(connection: Connection) -> None:
             variables = _install(connection, Path(sockets), stack)
             if as_json:
                 terminal.show_json(connection.document())
@@ -115,7 +115,7 @@ def serve(
     return 0
 
 
-def _install(connection: "Connection", sockets: Path, stack: ExitStack) -> dict[str, str]:
+def _install(connection: Connection, sockets: Path, stack: ExitStack) -> dict[str, str]:
     """Prepare ``qlop sim shell``. Return the variables that connect qlop without a setup.
 
     Both ways replace each default path and port of a real installation.
@@ -176,7 +176,7 @@ def node(directory: Directory = None) -> int:
     return node_shell.run(connection, sys.stdin)
 
 
-def _connection(directory: Path | None) -> "Connection":
+def _connection(directory: Path | None) -> Connection:
     simulator.require()
     from pvesim.serve import running
 
@@ -185,7 +185,7 @@ def _connection(directory: Path | None) -> "Connection":
     return _running_in(home)
 
 
-def _running_in(home: Path) -> "Connection":
+def _running_in(home: Path) -> Connection:
     from pvesim.messages import PvesimError
     from pvesim.serve import running
 

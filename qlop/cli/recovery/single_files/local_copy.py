@@ -4,20 +4,17 @@ Everything is written into a private folder first, and gets its name only when i
 A guest chooses the names in its backup, so they are not trusted.
 """
 
-import importlib
 import os
 import posixpath
 import shutil
-import sys
 import tarfile
 import tempfile
 from collections.abc import Callable, Iterator
+from compression import zstd
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path, PurePosixPath
-from typing import BinaryIO, Self, cast
-
-from typing_extensions import override
+from typing import BinaryIO, Self, cast, override
 
 from qlop.cli.recovery.single_files.saved_tree import IncompleteError, Read
 from qlop.cli.terminal import CommandError
@@ -74,9 +71,7 @@ class _Expanded:
     """The content of a zstd stream, as a file for ``tarfile``. It notes where the data ends."""
 
     def __init__(self, read: Read) -> None:
-        name = "compression.zstd" if sys.version_info >= (3, 14) else "backports.zstd"
-        self._zstd = importlib.import_module(name)
-        self._read, self._frame = read, self._zstd.ZstdDecompressor()
+        self._read, self._frame = read, zstd.ZstdDecompressor()
         self.length = 0
         self.length_without_zeros = 0
 
@@ -89,7 +84,7 @@ class _Expanded:
                 raise IncompleteError("the archive ends too early")
             try:
                 part = self._frame.decompress(packed, count)
-            except self._zstd.ZstdError as error:
+            except zstd.ZstdError as error:
                 raise IncompleteError(f"the archive is damaged: {error}") from None
         if part != bytes(len(part)):
             self.length_without_zeros = self.length + len(part.rstrip(b"\0"))

@@ -3,8 +3,7 @@
 import os
 import shlex
 from pathlib import Path, PurePosixPath
-
-from typing_extensions import override
+from typing import override
 
 from qlop.cli.options import command_text
 from qlop.model.messages.remedy import Command, Remedy

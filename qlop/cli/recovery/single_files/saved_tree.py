@@ -7,7 +7,6 @@ import time
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from pathlib import PurePosixPath
-from typing import TypeVar
 
 from qlop.adapters.pve.calls import read_calls
 from qlop.adapters.pve.http.client import ProxmoxerApi
@@ -19,7 +18,6 @@ from qlop.model.observed.state import ObservedTask
 from qlop.model.reading import Known, Unknown
 from qlop.ports import ErrorKind, Json, PortError, PveCall
 
-T = TypeVar("T")
 Read = Callable[[int], bytes]
 
 HELPER_WAIT_S = 300.0
@@ -36,7 +34,7 @@ class IncompleteError(Exception):
     """A download has ended too early, or is damaged. The message says how."""
 
 
-def ask(api: ProxmoxerApi, call: PveCall, parser: Callable[[Json], Known[T] | Unknown]) -> T:
+def ask[T](api: ProxmoxerApi, call: PveCall, parser: Callable[[Json], Known[T] | Unknown]) -> T:
     """Return the parsed answer to a read.
 
     Raises:

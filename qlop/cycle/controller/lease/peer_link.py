@@ -62,14 +62,14 @@ class PeerLink:
             return Receipt.model_validate_json(self._opened(answer.body, sent[:_NONCE_BYTES]))
         except http_client.HttpError:
             return Receipt(problem="it does not answer")
-        except (InvalidTag, ValueError):
+        except InvalidTag, ValueError:
             return Receipt(problem="the program at this address is not a standby")
 
     def answer(self, body: bytes, receive: Callable[[Update], Receipt]) -> bytes | None:
         """Return the answer to a request, None if the other daemon has not sent it."""
         try:
             update = Update.model_validate_json(self._opened(body, b""))
-        except (InvalidTag, ValueError):
+        except InvalidTag, ValueError:
             return None
         return self._sealed(receive(update), body[:_NONCE_BYTES])
 

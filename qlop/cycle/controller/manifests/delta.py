@@ -91,7 +91,7 @@ class ReceivedState:
     _services: dict[ServiceName, WithGuests] = field(default_factory=dict)
     _pending: list[WithGuests] = field(default_factory=list)
 
-    def copy(self) -> "ReceivedState":
+    def copy(self) -> ReceivedState:
         """Return the state after the last result. Messages to one do not change the other."""
         return ReceivedState(self.desired, dict(self._services))
 

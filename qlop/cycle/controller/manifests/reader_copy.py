@@ -69,7 +69,7 @@ class ReaderCopy:
             while isinstance(message, SomeServices):
                 self._state.take_services(message)
                 message = await workers.received(reader)
-        except (asyncio.IncompleteReadError, OSError):
+        except asyncio.IncompleteReadError, OSError:
             return None
         finally:
             writer.close()

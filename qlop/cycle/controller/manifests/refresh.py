@@ -22,7 +22,7 @@ NOT_NEWEST: Final = "manifests-not-newest"
 
 
 async def refresh(
-    git: "GitWatch | None",
+    git: GitWatch | None,
     manifests: ManifestProcess,
     status: Callable[[], Status | None],
     request_cycle: Callable[[], None],
@@ -45,7 +45,7 @@ async def refresh(
     return (*found, *(one for one in findings if one.severity is Severity.ERROR))
 
 
-async def _fetch(git: "GitWatch") -> tuple[Finding, ...]:
+async def _fetch(git: GitWatch) -> tuple[Finding, ...]:
     limit_s = FETCH_S if git.problem is None else FAILING_FETCH_S
     text = ""
     try:

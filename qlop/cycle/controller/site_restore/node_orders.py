@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterator
 from dataclasses import replace
-from typing import Final, TypeVar
+from typing import Final
 
 from qlop.cycle.controller.site_restore import copies, root_work
 from qlop.cycle.controller.site_restore.node_plan import NodePlan
@@ -25,7 +25,6 @@ _MEANS: Final = {
     Way.BUILD: Means.MANIFEST,
     Way.EMPTY: Means.MANIFEST,
 }
-_Given = TypeVar("_Given", Relocate, Restore)
 
 
 def orders(plan: NodePlan, sign: Callable[[], Head]) -> list[Order]:
@@ -164,7 +163,7 @@ def _swap(
         yield order
 
 
-def _is_same(given: _Given, new: _Given) -> bool:
+def _is_same[Given: (Relocate, Restore)](given: Given, new: Given) -> bool:
     return new == replace(
         given, id=new.id, at=new.at, by=new.by, reason=new.reason, until=new.until
     )

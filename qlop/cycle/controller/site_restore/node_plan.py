@@ -8,8 +8,7 @@ order after the move.
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import cached_property
-
-from typing_extensions import override
+from typing import override
 
 from qlop.cycle.controller.cycle import CycleResult
 from qlop.cycle.controller.site_restore import copies, emergency_memory, ha_guests, new_home

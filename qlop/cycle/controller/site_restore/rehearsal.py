@@ -4,9 +4,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from itertools import product
 from math import prod
-from typing import Final
-
-from typing_extensions import override
+from typing import Final, override
 
 from qlop.cycle.controller.site_restore import new_home, without_node
 from qlop.cycle.controller.site_restore.node_plan import NodePlan

@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta
-from typing import TypeVar, assert_never
+from typing import assert_never
 
 from qlop.cycle.controller.manifests.active import ActiveManifests
 from qlop.cycle.observer.health.monitor import HealthMonitor
@@ -470,17 +470,16 @@ def _replica_of(name: GuestName, guest: ObservedGuest | None) -> tuple[ServiceNa
     return ServiceName(name), None
 
 
-S = TypeVar("S", ObjectStatus, SubjectStatus)
-
-
-def _without_dead_node(subject: S, observed: Observed) -> S:
+def _without_dead_node[S: (ObjectStatus, SubjectStatus)](subject: S, observed: Observed) -> S:
     """Return a status that shows no action as running if a node of that action is dead."""
     if subject.inflight is None or not silent_node(subject.inflight, observed):
         return subject
     return replace(subject, inflight=None, waits_for_node=subject.inflight)
 
 
-def with_progress(subjects: tuple[S, ...], progress: Mapping[SubjectId, str]) -> tuple[S, ...]:
+def with_progress[S: (ObjectStatus, SubjectStatus)](
+    subjects: tuple[S, ...], progress: Mapping[SubjectId, str]
+) -> tuple[S, ...]:
     """Return the status of objects or guests, with the progress of their running actions."""
 
     def shown(one: S) -> S:

@@ -4,7 +4,6 @@ from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
-from typing import TypeVar
 
 from qlop.adapters.pve.calls import read_calls
 from qlop.adapters.pve.parsers import parse_config, parse_resources
@@ -28,7 +27,6 @@ from qlop.model.reading import CHANGED, Known, Reading, Unknown
 from qlop.model.units import counted
 from qlop.ports import Clock, PveApi
 
-T = TypeVar("T")
 REREADS_MAX = 16
 """The number of guests that one observation reads without a sign of a change. The others wait for
 ``refresh_forever``."""
@@ -406,6 +404,6 @@ def _value(reading: Reading[GuestConfig]) -> GuestConfig | None:
     return reading.value if isinstance(reading, Known) else None
 
 
-def _current(reading: Reading[T], *, due: bool) -> Reading[T]:
+def _current[T](reading: Reading[T], *, due: bool) -> Reading[T]:
     """Return the value, or ``CHANGED`` if it is outdated."""
     return CHANGED if due and isinstance(reading, Known) else reading

@@ -120,7 +120,7 @@ class CheckedGuest:
     answered: tuple[datetime, timedelta] | None = None
     """The time and the validity of the answer that expires first. None before any answer."""
 
-    def is_like(self, other: "CheckedGuest") -> bool:
+    def is_like(self, other: CheckedGuest) -> bool:
         """Return whether ``other`` has the same checks at the same address."""
         return _identity(self) == _identity(other)
 
@@ -150,7 +150,7 @@ class CheckedGuest:
                 return network_text(card.network)
         return network_text(self.cards[0].network) if len(self.cards) == 1 else ""
 
-    def follow(self, newer: "CheckedGuest", now: datetime) -> None:
+    def follow(self, newer: CheckedGuest, now: datetime) -> None:
         """Take over the latest data of the guest. The results of its checks stay."""
         was_long_off = self.power is Power.STOPPED and now - self.since > _OFF_MAX
         if was_long_off or _wiring(self) != _wiring(newer):

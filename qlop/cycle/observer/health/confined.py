@@ -1,8 +1,7 @@
 """Keep the probes for a simulated cluster on this machine. Real machines may have its addresses."""
 
 from ipaddress import ip_address
-
-from typing_extensions import override
+from typing import override
 
 from qlop.adapters.settings.settings import Settings
 from qlop.cycle.observer.health.network import NetworkProber

@@ -252,7 +252,7 @@ class HealthMonitor:
                 if checked.is_rechecked:
                     checked.passed.clear()
                     checked.progress = [
-                        *map(check_state.rechecked, checked.checks, checked.progress)
+                        *map(check_state.rechecked, checked.checks, checked.progress, strict=False)
                     ]
                     self._schedule(checked, self._clock.now())
 
@@ -340,7 +340,9 @@ class HealthMonitor:
             known.follow(checked, now)
             if known.is_like(checked):
                 if known.is_locked and not checked.is_locked:
-                    known.progress = [*map(check_state.unlocked, known.checks, known.progress)]
+                    known.progress = [
+                        *map(check_state.unlocked, known.checks, known.progress, strict=False)
+                    ]
                     self._stale = True
                 self._stale |= known.is_unread
                 known.is_locked = checked.is_locked

@@ -8,8 +8,7 @@ import ssl
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from functools import partial
-
-from typing_extensions import override
+from typing import override
 
 from qlop.adapters.settings.connections import SimulatedNetworkSettings
 from qlop.adapters.system import silence

@@ -4,7 +4,6 @@ import asyncio
 import contextlib
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from datetime import datetime, timedelta
-from typing import Generic, TypeVar
 
 from qlop.adapters.pve.reads.guest_files import DEADLINE_S, PERIOD, RETRY
 from qlop.model.guest.guest_run import RunPlace
@@ -17,10 +16,7 @@ SOON = timedelta(seconds=5)
 """The pause while a guest is busy. Also after the first failed read: the guest may boot."""
 
 
-T = TypeVar("T")
-
-
-class InGuestReader(Generic[T]):
+class InGuestReader[T]:
     """Reads one kind of state inside guests, such as the records of runs.
 
     A guest is read regularly, and after each action on it.

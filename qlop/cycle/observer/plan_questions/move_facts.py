@@ -3,7 +3,6 @@
 import asyncio
 from collections.abc import Mapping
 from datetime import datetime, timedelta
-from typing import TypeVar
 
 from qlop.adapters.pve.calls import read_calls
 from qlop.adapters.pve.parsers.parse import parse_version
@@ -14,8 +13,6 @@ from qlop.model.ids import VmId
 from qlop.model.observed.move_facts import MoveFacts, MoveQuestion
 from qlop.model.reading import Known, Unknown
 from qlop.ports import PveApi
-
-T = TypeVar("T")
 
 TIMEOUT_S = 5.0
 PERIOD = timedelta(seconds=30)
@@ -65,5 +62,5 @@ class MoveFactReader:
         )
 
 
-def _newest(answer: Known[T] | Unknown, last: T | None) -> T | None:
+def _newest[T](answer: Known[T] | Unknown, last: T | None) -> T | None:
     return answer.value if isinstance(answer, Known) else last

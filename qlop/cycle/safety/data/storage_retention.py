@@ -78,7 +78,7 @@ def _zone_of_node(inputs: PlanInput, action: BackUpGuest) -> str:
     zones = archives.zones if archives is not None else {}
     try:
         return ZoneInfo(zones.get(action.node, of_site)).key
-    except (ZoneInfoNotFoundError, ValueError):
+    except ZoneInfoNotFoundError, ValueError:
         return of_site
 
 

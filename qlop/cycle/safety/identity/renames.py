@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
-from typing import TypeVar
 
 from qlop.cycle.safety.finding import refused
 from qlop.cycle.safety.managed_guests import is_data
@@ -27,8 +26,6 @@ from qlop.model.observed.last_known import KnownGuest
 from qlop.model.orders.orders import Rename
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Known
-
-_OfService = TypeVar("_OfService", Endpoint, Server, Setting)
 
 
 def service_now(inputs: PlanInput, name: ServiceName) -> ServiceName:
@@ -193,7 +190,9 @@ def carried_routes(
     return {}
 
 
-def _with_new_name(part: _OfService, new_names: Mapping[str, ServiceName]) -> _OfService:
+def _with_new_name[OfService: (Endpoint, Server, Setting)](
+    part: OfService, new_names: Mapping[str, ServiceName]
+) -> OfService:
     if part.service not in new_names:
         return part
     return replace(part, service=new_names[part.service])

@@ -55,7 +55,7 @@ class NextStep:
     options: Mapping[str, str]
     affected: Sequence[Affected] = ()
     until_then: str = ""
-    following: "NextStep | None" = None
+    following: NextStep | None = None
 
 
 def wanted_jobs(builder: PlanBuilder) -> dict[ObjectId, DesiredObject]:

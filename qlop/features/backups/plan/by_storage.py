@@ -162,7 +162,7 @@ def _zone_of(builder: PlanBuilder, node: NodeName) -> str:
     zone = listed.zones.get(node, of_site) if listed is not None else of_site
     try:
         return ZoneInfo(zone).key
-    except (ZoneInfoNotFoundError, ValueError):
+    except ZoneInfoNotFoundError, ValueError:
         return of_site
 
 

@@ -49,7 +49,7 @@ def finished_run(
         return None
     try:
         schedule = note.policy.schedule(ZoneInfo(zone).key)
-    except (ZoneInfoNotFoundError, ValueError):
+    except ZoneInfoNotFoundError, ValueError:
         return None
     if not (
         backup_job.backs_up(job, guest.vmid)

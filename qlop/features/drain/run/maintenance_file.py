@@ -81,7 +81,7 @@ class MaintenanceFile:
             return TypeAdapter(Progress).validate_json(self.path.read_bytes())
         except FileNotFoundError:
             return None
-        except (ValidationError, OSError):
+        except ValidationError, OSError:
             raise CommandError(f"{self.path} can't be read.", f"To give up: {CANCEL}.") from None
 
     def save(self, progress: Progress) -> None:

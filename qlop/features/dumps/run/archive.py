@@ -83,7 +83,7 @@ class DumpFolder:
         """Return the folder of one dump."""
         return f"{self.path}/{dump.began_at.astimezone(UTC):{_TIME}}"
 
-    async def moved_from(self, former: Sequence[str]) -> "DumpFolder":
+    async def moved_from(self, former: Sequence[str]) -> DumpFolder:
         """Return this folder. If it is empty, a folder with a former name becomes this one first.
 
         Raises:
@@ -167,7 +167,7 @@ class DumpFolder:
         try:
             async with self.storage.open(f"{self.path_of(dump)}/{dump.accounts.name}") as file:
                 content = await failure.read_whole(parts_of(file), dump.accounts.name)
-        except (DumpError, PortError):
+        except DumpError, PortError:
             return None
         if hashlib.sha256(content).hexdigest() != dump.accounts.sha256:
             return None
@@ -207,7 +207,7 @@ class DumpFolder:
                 f"{file.name} has a wrong checksum: the file has changed since the dump."
             )
 
-    async def _parts(self, dump: StoredDump, file: StoredFile) -> AsyncGenerator[bytes, None]:
+    async def _parts(self, dump: StoredDump, file: StoredFile) -> AsyncGenerator[bytes]:
         try:
             async with self.storage.open(f"{self.path_of(dump)}/{file.name}") as stored:
                 while part := await stored.read():

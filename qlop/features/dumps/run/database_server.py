@@ -6,7 +6,7 @@ import re
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Mapping, Sequence
 from dataclasses import field, replace
 from enum import Enum
-from typing import Any, Final, Protocol, TypeVar
+from typing import Any, Final, Protocol
 
 from qlop.features.dumps.run import failure
 from qlop.features.dumps.run.encrypted_stream import Write
@@ -76,8 +76,6 @@ def is_scratch(patterns: Sequence[str], owner: str, table: str) -> bool:
 
 # The operations on a database server that dumps need, for each kind of server.
 
-First = TypeVar("First")
-Second = TypeVar("Second")
 
 Store = Callable[[AsyncIterator[bytes]], Coroutine[Any, Any, None]]
 """Stores a stream to its end."""
@@ -148,7 +146,7 @@ class Swap:
 class Replacement:
     """A restore in progress. Until its end, only ``server`` may be used."""
 
-    server: "DatabaseServer"
+    server: DatabaseServer
     gate: Gate
     commit: Callable[[Callable[[], None]], Awaitable[str]]
     """Swaps all databases, and returns what is missing in them. Its argument is called just before.
@@ -333,7 +331,7 @@ async def next_part(process: GuestProcess, idle_timeout_s: float) -> bytes:
         raise DumpError(message) from None
 
 
-async def together(
+async def together[First, Second](
     first: Coroutine[Any, Any, First], second: Coroutine[Any, Any, Second]
 ) -> tuple[First, Second]:
     """Return both results. The first error cancels the other coroutine, and is raised."""

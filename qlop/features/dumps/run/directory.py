@@ -12,9 +12,7 @@ import shutil
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager
 from pathlib import Path
-from typing import BinaryIO, Final, Literal, ParamSpec, TypeVar
-
-from typing_extensions import override
+from typing import BinaryIO, Final, Literal, ParamSpec, TypeVar, override
 
 from qlop.adapters.system import atomic_file
 from qlop.ports import ErrorKind, FileReader, FileStorage, FileWriter, FolderError
@@ -173,7 +171,7 @@ def missing_mount(path: Path) -> Path | None:
     """Return the mount point in /etc/fstab that ``path`` should be on, if it is not mounted."""
     try:
         lines = [line.split() for line in _FSTAB.read_text(encoding="utf-8").splitlines()]
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return None
     points = [Path(line[1]) for line in lines if len(line) > 1 and not line[0].startswith("#")]
     above = [one for one in points if one in {path, *path.parents} and one != Path("/")]

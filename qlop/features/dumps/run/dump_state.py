@@ -35,7 +35,7 @@ class DumpState:
     work: asyncio.Task[None] | None = None
     requests: list[tuple[str, DumpRequest]] = field(default_factory=list)
 
-    def changed_to(self, dump: DesiredDump) -> "DumpState":
+    def changed_to(self, dump: DesiredDump) -> DumpState:
         """Return the state after a commit. The dumps of the same folder stay known until its next read."""
         state = DumpState(dump, requests=self.requests, left_out=self.left_out)
         if dump.to == self.dump.to:

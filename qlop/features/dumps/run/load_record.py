@@ -36,7 +36,7 @@ class LoadRecord:
             return _TASK.validate_json(self.path.read_bytes())
         except FileNotFoundError:
             return None
-        except (OSError, ValidationError):
+        except OSError, ValidationError:
             problem = f"{self.path} can't be read, so the dump may be restored already."
             return DumpTask(doing="", has_ended=True, problem=problem)
 

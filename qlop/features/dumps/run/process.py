@@ -25,7 +25,7 @@ async def run(job: Job, report: Report = lambda _: None) -> JobResult:
                     return result
                 case text:
                     report(str(text))
-    except (asyncio.IncompleteReadError, OSError):
+    except asyncio.IncompleteReadError, OSError:
         return JobResult(archive=None, problem="The process for dumps ended unexpectedly.")
     finally:
         writer.close()

@@ -360,7 +360,7 @@ class Restorer:
         ]
         try:
             await self._load_for_test(wanted)
-        except (DumpError, PortError):
+        except DumpError, PortError:
             with contextlib.suppress(DumpError, PortError):  # The first error is the cause.
                 await self._remove_test()
             raise

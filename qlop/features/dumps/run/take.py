@@ -35,7 +35,7 @@ class Request:
     is_manual: bool = False
 
     @classmethod
-    def of(cls, dump: DesiredDump, *, is_manual: bool) -> "Request":
+    def of(cls, dump: DesiredDump, *, is_manual: bool) -> Request:
         """Return the request for the dump of a manifest."""
         return cls(
             guest=dump.guest,

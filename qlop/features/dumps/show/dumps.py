@@ -164,12 +164,12 @@ def summary_document(status: DumpStatus) -> Document:
 def dumps_document(dumps: Sequence[DumpStatus]) -> list[Plain]:
     """Return all dumps of each server for JSON, the oldest first."""
     return [
-        summary_document(status)
-        | {
+        {
+            **summary_document(status),
             "remarks": [*status.remarks],
             "dumps": [dump_document(status.name, one) for one in status.dumps],
+            "unread": status.unread,
         }
-        | {"unread": status.unread}
         for status in dumps
     ]
 

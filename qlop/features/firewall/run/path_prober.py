@@ -3,8 +3,7 @@
 import socket
 from dataclasses import dataclass, replace
 from datetime import timedelta
-
-from typing_extensions import override
+from typing import override
 
 from qlop.adapters.pve.reads.guest_prober import GuestProber
 from qlop.adapters.remote import tcp_probe

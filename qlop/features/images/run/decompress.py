@@ -4,12 +4,11 @@ Python's file classes differ from these programs after the first stream.
 """
 
 import bz2
-import importlib
 import lzma
 import os
-import sys
 import zlib
 from collections.abc import Iterator
+from compression import zstd
 from typing import IO, Any
 
 _READ_BYTES = 128 * 1024
@@ -39,8 +38,7 @@ def decompressed(file: IO[bytes], compression: str, part_bytes: int) -> Iterator
 
 def _decompressor(compression: str) -> Any:
     if compression == "zst":
-        zstd = "compression.zstd" if sys.version_info >= (3, 14) else "backports.zstd"
-        return importlib.import_module(zstd).ZstdDecompressor()
+        return zstd.ZstdDecompressor()
     if compression == "gz":
         return zlib.decompressobj(16 + zlib.MAX_WBITS)
     return lzma.LZMADecompressor(lzma.FORMAT_XZ) if compression == "xz" else bz2.BZ2Decompressor()

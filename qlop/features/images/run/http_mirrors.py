@@ -3,8 +3,7 @@
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
-
-from typing_extensions import override
+from typing import override
 
 from qlop.adapters.system import http_client
 from qlop.ports import Download, ErrorKind, Mirrors, PortError

@@ -174,7 +174,7 @@ def judged(measurement: Measurement, ended: CommandResult) -> LoadTested:
 def _last_error(ended: CommandResult) -> str:
     try:
         return str(json.loads(ended.errors)["msg"])
-    except (ValueError, KeyError, TypeError, RecursionError):
+    except ValueError, KeyError, TypeError, RecursionError:
         return ended.errors or "no message"
 
 

@@ -210,7 +210,7 @@ def ssh_key(value: object) -> str:
 def _time_zone(text: str) -> ZoneInfo:
     try:
         return ZoneInfo(text)
-    except (ZoneInfoNotFoundError, ValueError, OSError):
+    except ZoneInfoNotFoundError, ValueError, OSError:
         raise ValueError(f"unknown time zone {text!r}") from None
 
 

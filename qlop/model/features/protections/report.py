@@ -152,7 +152,7 @@ class ProtectionReport:
         """Return whether each fault that exists now is a problem already."""
         return not self.is_reading and len(self.broken) == len(self.breakages)
 
-    def without_proof(self) -> "ProtectionReport":
+    def without_proof(self) -> ProtectionReport:
         """Return the report without the good news, which needs a fresh look."""
         updates = {node: replace(known, is_seen=False) for node, known in self.updates.items()}
         return replace(self, working=frozenset(), updates=updates)

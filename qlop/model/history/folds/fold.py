@@ -82,7 +82,7 @@ def fold(records: Iterable[JournalRecord]) -> History:
     return folding_of(records).history()
 
 
-def folding_of(records: Iterable[JournalRecord]) -> "HistoryFold":
+def folding_of(records: Iterable[JournalRecord]) -> HistoryFold:
     """Return the fold of the records, to which more can be added."""
     folding = HistoryFold()
     for record in records:

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Mapping
 from datetime import datetime
-from typing import Any, TypeVar
+from typing import Any
 
 from qlop.model.addresses.own_addresses import GuestAddress, Source
 from qlop.model.guest.guest import GuestKind, Power
@@ -13,7 +13,6 @@ from qlop.model.text.line import Tone
 from qlop.reporting.render.status.guest_rows import GuestRow, GuestTable
 from qlop.reporting.render.status.situation import GuestState
 
-T = TypeVar("T")
 _Readers = Mapping[str, Callable[[Any], object]]
 
 
@@ -31,7 +30,7 @@ def parse_table(document: Plain) -> GuestTable:
     return _instance(GuestTable, document, readers)
 
 
-def _instance(kind: type[T], document: Plain, readers: _Readers) -> T:
+def _instance[T](kind: type[T], document: Plain, readers: _Readers) -> T:
     """Return an instance with the published fields. Those without a reader are plain values."""
     if not isinstance(document, dict):
         raise TypeError(f"{kind.__name__} must be an object")

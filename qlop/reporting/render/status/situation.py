@@ -191,7 +191,7 @@ def situation_of(
     )
 
 
-def first_rows(
+def first_rows[T](
     items: Sequence[T], row: Callable[[T], object] = lambda item: item, limit: int = ROWS_MAX
 ) -> Fields:
     """Return the rows of the first items, and the number of all items."""

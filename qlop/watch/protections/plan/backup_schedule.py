@@ -112,5 +112,5 @@ def _last_before(schedule: str, zone: str, at: datetime) -> datetime | None:
     event = parse_event(schedule)
     try:
         return event.last_before(at, zone) if event is not None and zone else None
-    except (ValueError, KeyError):  # This machine does not know the time zone.
+    except ValueError, KeyError:  # This machine does not know the time zone.
         return None

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterable
 from datetime import datetime, timedelta
-from typing import Generic, Protocol, TypeVar
+from typing import Protocol, TypeVar
 
 from qlop.model.features.protections.report import Protection, ProtectionReport, ProtectionResult
 from qlop.model.ids import NodeName
@@ -19,7 +19,7 @@ BOOT_TIME = timedelta(minutes=5)
 
 
 @value_class
-class Read(Generic[T]):
+class Read[T]:
     """A call that is sent beside the cycles, for as long as a check asks for its answer."""
 
     call: PveCall

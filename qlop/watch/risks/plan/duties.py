@@ -150,7 +150,7 @@ class Duties:
             return replace(guessed, guess=guess)
         try:
             coming, last = event.last_before(now + _AHEAD, zone), event.last_before(now, zone)
-        except (ValueError, KeyError):
+        except ValueError, KeyError:
             return replace(guessed, guess=f"this machine does not know the time zone {zone}")
         if coming == last:
             return replace(guessed, guess=f"the schedule '{schedule}' has no further run")

@@ -4,9 +4,7 @@ from collections.abc import Mapping
 from collections.abc import Set as AbstractSet
 from dataclasses import replace
 from functools import lru_cache
-from typing import Final
-
-from typing_extensions import override
+from typing import Final, override
 
 from qlop.features.backups.show.backups import is_hidden_by_bug
 from qlop.model.features.backups import FORMER_SHARED_STORAGE, BackupState, shared_storage_warning

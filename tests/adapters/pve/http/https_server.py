@@ -9,13 +9,12 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from ipaddress import ip_address
 from pathlib import Path
-from typing import Any
+from typing import Any, override
 
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
-from typing_extensions import override
 
 from qlop.adapters.pve.http.tls import fingerprint
 
@@ -55,7 +54,7 @@ class Server:
     """A running server. ``script`` returns the answer to each request."""
 
     authority: str
-    certificate: "Certificate"
+    certificate: Certificate
     script: Callable[[Request], Answer]
     requests: list[Request] = field(default_factory=list)
     asked: threading.Event = field(default_factory=threading.Event)

@@ -3,9 +3,9 @@
 import asyncio
 import contextlib
 from datetime import UTC, datetime, timedelta
+from typing import override
 
 import pytest
-from typing_extensions import override
 
 from qlop.adapters.pve.reads.guest_prober import GuestProber, command
 from qlop.model.guest.health import Answer, HttpCheck, NetworkCheck, ProtocolCheck, Reply, TcpCheck

@@ -46,7 +46,7 @@ _NUMBERS = itertools.count(1)
 class Process:
     """The journal and the API of a daemon that dies when ``kills`` says so."""
 
-    site: "Site"
+    site: Site
     is_dead: bool = False
 
     def append(self, record):

@@ -1,10 +1,10 @@
 """An unreadable entry in an answer of PVE never breaks an observation or hides other guests."""
 
 import asyncio
+from typing import override
 
 from hypothesis import given
 from hypothesis import strategies as st
-from typing_extensions import override
 
 from qlop.model.observed.state import Observed
 from qlop.model.reading import Known

@@ -5,9 +5,9 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from datetime import timedelta
+from typing import override
 
 import pytest
-from typing_extensions import override
 
 from qlop.cycle.observer.health.check_state import STARTING
 from qlop.cycle.observer.health.monitor import AGENTS, PROBES, HealthMonitor

@@ -98,7 +98,7 @@ def test_tcp_check_needs_only_a_connection() -> None:
 
 
 @pytest.mark.parametrize("kind", [TcpCheck, HttpCheck])
-def test_closed_port_is_no_answer(kind: type[TcpCheck] | type[HttpCheck]) -> None:
+def test_closed_port_is_no_answer(kind: type[TcpCheck | HttpCheck]) -> None:
     async def run() -> tuple[Answer, int]:
         async with serving(answering("")) as port:
             pass

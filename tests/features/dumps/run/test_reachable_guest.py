@@ -1,9 +1,9 @@
 """Commands run only in a managed guest that is running and not being changed."""
 
 from pathlib import Path
+from typing import override
 
 import pytest
-from typing_extensions import override
 
 from qlop.adapters.settings.connections import GuestSshSettings
 from qlop.features.dumps.run.job import ReachableGuest

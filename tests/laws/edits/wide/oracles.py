@@ -3,8 +3,7 @@
 import re
 import sys
 from collections.abc import Iterator
-
-from typing_extensions import override
+from typing import override
 
 from pvesim.core.state import Run
 from pvesim.guests import files, power

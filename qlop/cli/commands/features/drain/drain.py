@@ -264,7 +264,7 @@ def _ceph_problem(drained: NodeDrain, online: Sequence[NodeName], given: OrderOp
 
     try:
         ceph = asyncio.run(ceph_of(drained.node, online, given))
-    except (SettingsError, PortError):  # A drain needs no API token.
+    except SettingsError, PortError:  # A drain needs no API token.
         if drained.has_ceph:
             return "This command can't read the state of Ceph. Check `ceph status`."
         return ""

@@ -65,7 +65,7 @@ def access(
     return options.ERROR if undeclared.unread else 0
 
 
-def not_shown(name: str, held: "Held | None") -> CommandError:
+def not_shown(name: str, held: Held | None) -> CommandError:
     """Return why the rules of a service can't be shown."""
     from qlop.model.verdict import Hold
 

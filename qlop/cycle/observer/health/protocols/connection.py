@@ -88,9 +88,7 @@ class Connection:
         except ssl.SSLError:
             self._flush()  # The alert tells the server what is wrong.
             raise
-        # Only Python 3.13 has a public method for it.
-        chain = vars(self._tls)["_sslobj"].get_verified_chain()
-        return [certificate.public_bytes() for certificate in chain or ()]
+        return [ssl.DER_cert_to_PEM_cert(one) for one in self._tls.get_verified_chain()]
 
     async def leave(self) -> None:
         """Say goodbye, and let the server close. Otherwise it would log a reset."""

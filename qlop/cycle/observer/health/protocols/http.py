@@ -87,9 +87,7 @@ async def _read_head(connection: Connection) -> tuple[int, dict[bytes, bytes]]:
     raise ForeignError
 
 
-async def _body(
-    connection: Connection, headers: Mapping[bytes, bytes]
-) -> AsyncGenerator[bytes, None]:
+async def _body(connection: Connection, headers: Mapping[bytes, bytes]) -> AsyncGenerator[bytes]:
     """Yield the body in pieces, until it or the connection ends."""
     is_chunked = b"chunked" in headers.get(b"transfer-encoding", b"")
     length = headers.get(b"content-length", b"")

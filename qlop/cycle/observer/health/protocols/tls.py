@@ -9,8 +9,6 @@ from qlop.cycle.observer.health.protocols.connection import Connection
 from qlop.cycle.observer.health.protocols.verdicts import FailedError, quoted
 from qlop.model.guest.health import Certificate, HttpCheck, ProtocolCheck
 
-_OP_LEGACY_SERVER_CONNECT = 0x4
-"""Python 3.11 has no name for this option of OpenSSL."""
 _REMEMBERED_MAX = 20_000
 
 _UNKNOWN_CA = "is from a CA that qlop's machine does not trust"
@@ -65,7 +63,7 @@ class Tls:
             raise FailedError(f"fails the TLS handshake: {reason}") from None
         except ValueError:
             raise FailedError(f"can't be asked for the invalid name {quoted(host)}") from None
-        except (ConnectionError, EOFError):
+        except ConnectionError, EOFError:
             raise FailedError("closes the connection in the TLS handshake") from None
 
     def _certificate(self, chain: list[str]) -> Certificate | None:
@@ -94,7 +92,7 @@ def _lenient_context() -> ssl.SSLContext:
     context.load_default_certs()  # A chain then ends at a trusted CA, before an old cross-signature.
     context.minimum_version = ssl.TLSVersion.MINIMUM_SUPPORTED
     context.set_ciphers("DEFAULT:@SECLEVEL=0")
-    context.options |= _OP_LEGACY_SERVER_CONNECT
+    context.options |= ssl.OP_LEGACY_SERVER_CONNECT
     return context
 
 
@@ -127,5 +125,5 @@ def _parsed(content: str, *, is_of_issuer: bool) -> Certificate | None:
             ends_at=found.not_valid_after_utc,
             is_of_issuer=is_of_issuer,
         )
-    except (ValueError, x509.InvalidVersion):
+    except ValueError, x509.InvalidVersion:
         return None

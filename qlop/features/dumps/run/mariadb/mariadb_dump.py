@@ -89,7 +89,7 @@ async def dump(
     *,
     scratch: Sequence[str],
     idle_timeout_s: float,
-    dumper: Callable[..., "Dumper"],
+    dumper: Callable[..., Dumper],
 ) -> DumpedDatabase:
     """Store the compressed dump, and return what it should contain."""
     cause = ""
@@ -123,7 +123,7 @@ class _Changes:
     updated: int = 0
     deleted: int = 0
 
-    def __sub__(self, other: "_Changes") -> "_Changes":
+    def __sub__(self, other: _Changes) -> _Changes:
         return _Changes(
             inserted=self.inserted - other.inserted,
             updated=self.updated - other.updated,

@@ -9,9 +9,7 @@ import re
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from functools import partial
-from typing import ClassVar, Final
-
-from typing_extensions import override
+from typing import ClassVar, Final, override
 
 from qlop.features.dumps.run.database_server import (
     EXPAND,

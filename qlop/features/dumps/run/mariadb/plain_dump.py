@@ -8,9 +8,7 @@ means that a table was emptied, or that mysqldump has left rows out.
 import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Final
-
-from typing_extensions import override
+from typing import Final, override
 
 from qlop.features.dumps.run.database_server import (
     DumpedDatabase,

@@ -5,9 +5,7 @@ import re
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from dataclasses import dataclass
-from typing import ClassVar, Final
-
-from typing_extensions import override
+from typing import ClassVar, Final, override
 
 from qlop.features.dumps.run import sql_session
 from qlop.features.dumps.run.database_server import (

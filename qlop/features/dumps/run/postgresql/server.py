@@ -4,9 +4,7 @@ import json
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from dataclasses import dataclass, replace
-from typing import Final
-
-from typing_extensions import override
+from typing import Final, override
 
 from qlop.features.dumps.run import sql_session
 from qlop.features.dumps.run.database_server import (
@@ -405,6 +403,6 @@ def database_options(properties: str) -> list[str]:
             options.append(f"LOCALE_PROVIDER {provider} {provider}_LOCALE {literal(locale)}")
         if rules := row.get("daticurules"):
             options.append(f"ICU_RULES {literal(rules)}")
-    except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
+    except ValueError, KeyError, TypeError, AttributeError, RecursionError:
         raise DumpError("The properties of the database in dump.json are invalid.") from None
     return options

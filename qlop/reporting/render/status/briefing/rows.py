@@ -58,7 +58,7 @@ class Row:
 
     names: tuple[str, ...]
     notes: tuple[Note, ...]
-    effects: "tuple[Row, ...]" = ()
+    effects: tuple[Row, ...] = ()
     """The waits that only follow from it. Only the items for people have them."""
 
 
