@@ -48,6 +48,7 @@ def machine(tmp_path: Path) -> Path:
     """A machine without apt-get, with a Python environment that is already complete."""
     (tmp_path / "scripts").mkdir()
     shutil.copy(SETUP, tmp_path / "scripts" / "setup")
+    shutil.copy(SETUP.parents[1] / ".python-version", tmp_path)
     for folder in ("bin", ".venv/bin"):
         (tmp_path / folder).mkdir(parents=True)
     for name in ("dirname", "id", "sh"):
