@@ -14,11 +14,10 @@ from qlop.cycle.controller.order_watch import OrderWatch, with_true_ends
 from qlop.cycle.observer.health.monitor import HealthMonitor
 from qlop.model.bugs import Hides, contained, judgement
 from qlop.model.desired.state import Desired
-from qlop.model.features.protections.replicas import ReplicaStart
 from qlop.model.guest.checks_file import ChecksEntry
 from qlop.model.history.observation_lag import as_of_observation
 from qlop.model.history.records import History
-from qlop.model.ids import GuestName, NodeName, VmId
+from qlop.model.ids import GuestName, NodeName
 from qlop.model.messages.finding import Finding
 from qlop.model.observed.listed_checks import unchecked_databases
 from qlop.model.observed.own_machine import OwnMachine
@@ -26,7 +25,7 @@ from qlop.model.observed.state import Observed, ObservedTask
 from qlop.model.orders.active_orders import Orders
 from qlop.model.orders.renames import Renamings
 from qlop.model.plan.keeping import Writing
-from qlop.model.plan.plan import LastAddresses, PlanInput, VerifiedDumps
+from qlop.model.plan.plan import LastAddresses, PlanInput, ReplicaStarts, VerifiedDumps
 from qlop.model.secrets.secret import SecretRef
 from qlop.model.status.ordered_guests import for_present_guests
 from qlop.rules import stranded_actions
@@ -63,7 +62,7 @@ class BackgroundWork:
     verified_dumps: Callable[[], VerifiedDumps] = _no_verified_dumps
     writing: Callable[[], Writing] = _no_writing
     last_addresses: Callable[[], LastAddresses] = dict
-    replica_starts: Callable[[], Mapping[VmId, ReplicaStart]] = dict
+    replica_starts: Callable[[], ReplicaStarts] = dict
 
 
 @dataclass(slots=True, kw_only=True)

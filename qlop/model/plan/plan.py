@@ -59,6 +59,7 @@ NOTES = "description"
 """The option with the notes of a guest."""
 
 
+ReplicaStarts = Mapping[VmId, ReplicaStart]
 VerifiedDumps = Mapping[str, StoredDump | None]
 """The newest verified dump of each DatabaseDump that was read, without its databases."""
 LastAddresses = Mapping[VmId, tuple[CardAddress, ...]]
@@ -98,7 +99,7 @@ class PlanInput:
     known_agents: frozenset[VmId] | None = None
     """The VMs whose guest agent has answered before, None if unknown. Only a failback reads them."""
     last_addresses: LastAddresses = field(default_factory=dict)
-    replica_starts: Mapping[VmId, ReplicaStart] = field(default_factory=dict)
+    replica_starts: ReplicaStarts = field(default_factory=dict)
     """Only the daemon remembers these two, and only the advice to start a guest needs them."""
 
     @property
