@@ -49,7 +49,12 @@ def disagreements(status):
     situation = situation_of(status, now=status.at, is_old=False)
     briefing, page = briefing_of(situation), overview.headline(situation)
     view = SimpleNamespace(
-        status=status, cycle_error="", bugs=(), now=status.at, interval=timedelta(1)
+        status=status,
+        cycle_error="",
+        bugs=(),
+        needs_restart=False,
+        now=status.at,
+        interval=timedelta(1),
     )
     told = [one for one in sent(status) if not one.is_news]
     measured = {subject for (_, subject, _), _ in GAUGE.series(status)}

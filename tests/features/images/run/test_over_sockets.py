@@ -8,12 +8,12 @@ import lzma
 import ssl
 import threading
 import time
+from compression import zstd
 from contextlib import closing, contextmanager
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import aiohttp.connector
 import pytest
-from backports import zstd
 
 from pvesim import cluster_spec
 from pvesim.cluster import Cluster
