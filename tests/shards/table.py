@@ -23,7 +23,7 @@ _IN_GATE_AND_ALL = {
     "rules": ("rules/", "remedies/"),
     "inherited-a-f": tuple(f"inherited/test_{letter}" for letter in "abcdf"),
     "inherited-k-o": tuple(f"inherited/test_{letter}" for letter in "klno"),
-    "inherited-p-s": tuple(f"inherited/test_{letter}" for letter in "pqrs"),
+    "inherited-p-s": tuple(f"inherited/test_{letter}" for letter in "prs"),
     "inherited-t-z": tuple(f"inherited/test_{letter}" for letter in "tuvw"),
     "inherited-rest": ("inherited/",),
     "watching": ("watch/protections/", "watch/oversight/"),

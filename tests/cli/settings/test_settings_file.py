@@ -194,7 +194,8 @@ def test_systemd_credential_is_used_if_nothing_else_sets_the_secret(tmp_path: Pa
         pytest.param("- a\n", "qlop.yaml:1:1: the settings must be a mapping", id="list"),
         pytest.param("web: {a: b\n", "opens on line 1 is not closed", id="open-brace"),
         pytest.param("a: \0\n", "qlop.yaml:1:4: the character U+0000", id="binary"),
-        pytest.param("x: " + "[" * 5000, "levels deep", id="nested-too-deeply"),
+        pytest.param("x: " + "[" * 500, "levels deep", id="nested-too-deeply"),
+        pytest.param("x: " + "[" * 5000, "maximum nesting depth", id="too-deep-for-the-parser"),
         pytest.param("#" * 300_000, "larger than 256 KiB", id="too-large"),
         pytest.param(
             'web: {listen: "/run/x"}\n',

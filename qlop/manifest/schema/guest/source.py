@@ -11,7 +11,7 @@ from pydantic_core import CoreSchema, core_schema
 
 from qlop.manifest.schema import suggestions
 from qlop.manifest.schema.base import ManifestModel
-from qlop.manifest.schema.values import field_types
+from qlop.manifest.schema.values import field_types, pve_limits
 from qlop.manifest.schema.values.value_formats import invalid_value
 
 # The schema of files that qlop fetches, and their short names.
@@ -89,7 +89,7 @@ class Download(ManifestModel):
         description="SHA-256 or SHA-512 of the download, or the URL of the publisher's file with"
         " checksums. Required, except for an OCI image.",
     )
-    format: Literal["qcow2", "raw", "vmdk"] | None = Field(
+    format: pve_limits.DiskFormat | None = Field(
         None,
         description="Format of the disk image, if qlop can't recognize it from the first bytes"
         " of the file. By default, the ending of the file name decides. For `.img`, qlop"
