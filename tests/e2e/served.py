@@ -470,7 +470,8 @@ def run_daemon(
         finally:
             running.kill()
     assert SECRET not in running.log()
-    assert bug or "Traceback" not in running.log(), running.log()[-4000:]
+    _, found, rest = running.log().partition("Traceback")
+    assert bug or not found, rest[:4000]
 
 
 def _read(daemon: Daemon) -> None:

@@ -22,6 +22,9 @@ from pathlib import Path
 
 from tests.warm_start.client import DESCRIPTORS_MAX, NETWORK
 
+_PIDFD_OPEN = 434
+"""The system call. Portable builds of Python lack ``os.pidfd_open``."""
+
 
 def main() -> None:
     directory, descriptor, *modules = sys.argv[1:]
@@ -85,7 +88,8 @@ def _reap(*_: object) -> None:
 
 def _supervise(pid: int, client: socket.socket) -> None:
     """Send the client's signals to the process, and its exit code to the client."""
-    ended = os.pidfd_open(pid)
+    ended = ctypes.CDLL(None).syscall(_PIDFD_OPEN, pid, 0)
+    assert ended >= 0, "pidfd_open has failed"
     while ended not in select.select([client.fileno(), ended], [], [])[0]:
         number = client.recv(1)
         os.kill(pid, number[0] if number else signal.SIGKILL)
@@ -98,8 +102,7 @@ def _supervise(pid: int, client: socket.socket) -> None:
 
 def _enter_network(namespace: int) -> None:
     if not os.path.samestat(os.fstat(namespace), Path(NETWORK).stat()):
-        result = ctypes.CDLL(None, use_errno=True).setns(namespace, 0)
-        assert result == 0, os.strerror(ctypes.get_errno())
+        os.setns(namespace)
     os.close(namespace)
 
 
