@@ -382,7 +382,8 @@ groups:
       - alert: QlopNodeDown
         expr: >-
           last_over_time(qlop_node_down[10m]) == 1
-          unless on (job, node) qlop_node_down == 0
+          unless (last_over_time(qlop_node_down[10m]) and on (job, node) qlop_node_down == 0
+          unless qlop_node_down)
           unless on (instance, node) ((label_replace(qlop_silenced{code="node"}, "node", "$1", "subject", "(.+)")
           or label_replace(last_over_time(qlop_silenced{code="node"}[10m]), "node", "$1", "subject", "(.+)")
           unless on (instance, node) qlop_node_down)
@@ -402,7 +403,8 @@ groups:
         # A lost network has QlopNetworkLost. It also prevents a new alert, and ends none.
         expr: >-
           last_over_time(qlop_guest_down[10m]) == 1
-          unless on (job, guest) qlop_guest_down == 0
+          unless (last_over_time(qlop_guest_down[10m]) and on (job, guest) qlop_guest_down == 0
+          unless qlop_guest_down)
           unless on (instance, guest) (qlop_guest_maintenance
           and on (instance, guest) qlop_guest_running
           unless on (instance, guest) ALERTS{alertname="QlopGuestDown", alertstate="firing"})

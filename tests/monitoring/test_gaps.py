@@ -232,6 +232,20 @@ def test_last_sample_before_a_takeover_starts_no_alert(tmp_path: Path) -> None:
     check(tmp_path, {"interval": "1m", "input_series": _rows(rows), "promql_expr_test": checks})
 
 
+def test_other_cluster_in_the_same_job_hides_no_outage(tmp_path: Path) -> None:
+    rows = {
+        'qlop_leading{job="qlop",instance="a"}': "1x30",
+        'qlop_leading{job="qlop",instance="b"}': "1x30",
+        'qlop_guest_down{job="qlop",instance="a",guest="db"}': "0x9 1x20",
+        'qlop_guest_down{job="qlop",instance="b",guest="db"}': "0x30",
+        'qlop_node_down{job="qlop",instance="a",node="pve1"}': "0x9 1x20",
+        'qlop_node_down{job="qlop",instance="b",node="pve1"}': "0x30",
+    }
+
+    checks = [expect(15, ["GuestDown guest=db", "NodeDown node=pve1"])]
+    check(tmp_path, {"interval": "1m", "input_series": _rows(rows), "promql_expr_test": checks})
+
+
 @pytest.mark.real
 def test_restart_of_a_daemon_neither_ends_nor_starts_an_alert(tmp_path: Path) -> None:
     with watched(tmp_path, "dns", "mail") as site:
