@@ -115,6 +115,14 @@ class Twins:
         met.pop(guest.vmid, None)
         return [(self._inputs.observed.guests[vmid], met[vmid]) for vmid in sorted(met)]
 
+    def running_copies(self, guest: ObservedGuest) -> list[ObservedGuest]:
+        """Return the running guests with its name and an address of it, also a reported one.
+
+        A restore with "Unique" keeps both. DHCP may give the address alone to any guest.
+        """
+        running = (other for other in self._namesakes(guest) if other.power is Power.RUNNING)
+        return [other for other in running if self._uses(guest) & self._uses(other)]
+
     def share_network(self, first: ObservedGuest, second: ObservedGuest) -> bool:
         """Return whether two guests have connected NICs in one network."""
         networks = {network for _, network in self._connections(first)}

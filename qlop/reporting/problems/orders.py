@@ -86,7 +86,8 @@ def _problem(order: _Lasting, status: Status, *, has_silence: bool) -> Problem:
     remedy: str = Remedy("To end it: ", command_to_end([order.id]), ".")
     for guest in kept_off:
         if (checked := status.start_remedy(guest.vmid, remedy)) != remedy:
-            remedy, shared = Remedy(f"Its end starts {guest.name}. ", checked), ""
+            remedy = Remedy(f"Its end starts {guest.name}. ", checked)
+            shared = ""
     if isinstance(order, Suspend) and order.is_for_restore:  # Its end would create an empty guest.
         holds = (held_in(one.verdict) for one in status.subjects if one.name == name)
         remedy = next((one.remedy for one in holds if one and one.remedy), remedy)

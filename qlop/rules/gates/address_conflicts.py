@@ -127,7 +127,18 @@ def start_hold(
             if state:
                 user = _User(owner=other.vmid, text=f"{guest_text(builder, other)}, which {state}")
                 return _taken_hold(_IN_USE, claim, user)
-    return _reserved_hold(builder, want, claims)
+    return _reserved_hold(builder, want, claims) or _copy_hold(builder, want, guest)
+
+
+def _copy_hold(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Held | None:
+    for other in builder.twins.running_copies(guest):
+        if builder.replicas.get(other.vmid) != want.replica:
+            return Held(
+                reason=Hold.ADDRESS_IN_USE,
+                message=f"A copy with its name and address runs: {guest_text(builder, other)}.",
+                remedy=builder.start_remedy(guest, "qlop starts it."),
+            )
+    return None
 
 
 def _reserved_hold(

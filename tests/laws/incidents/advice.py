@@ -139,8 +139,10 @@ def stopped_guest_is_restored(site: InheritedSite, original: Guest) -> None:
     _restore(site, original, "--unique 1")
 
 
-def suspended_guest_crashes_and_is_restored(site: InheritedSite, original: Guest) -> None:
-    site.type(f"qlop suspend {original.config['name']} --for 4h")
+def suspended_guest_crashes_and_is_restored(
+    site: InheritedSite, original: Guest, span: str = "4h"
+) -> None:
+    site.type(f"qlop suspend {original.config['name']} --for {span}")
     site.do(f"guest {original.vmid} crash", wait_s=240)
     _restore(site, original, "--unique 1")
 

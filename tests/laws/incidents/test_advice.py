@@ -67,6 +67,33 @@ def test_undo_shows_the_risk_before_it_asks(tmp_path):
         assert advice.WARNING in " ".join(shown.split())
 
 
+@pytest.mark.parametrize("is_revoked", [True, False])
+def test_end_of_a_suspension_starts_no_guest_beside_its_restored_copy(tmp_path, is_revoked):
+    with adopted(tmp_path, VM) as site:
+        original = site.guest(VM)
+        advice.suspended_guest_crashes_and_is_restored(site, original, span="15m")
+
+        if is_revoked:
+            site.type(f"qlop revoke {VM}")
+        site.sleep_through(600)
+
+        assert not advice.running_twice(site)
+        (item,) = (item for item in advice.status_items(site) if advice.WARNING in item)
+        (way_to_stop,) = re.findall(r"`(qm set .*?)`", item)
+        site.as_root(way_to_stop.replace(" && ", "\n"), original.node, wait_s=200)
+        assert original.is_running
+
+
+def test_clone_with_the_address_of_a_crashed_guest_does_not_keep_it_down(tmp_path):
+    with adopted(tmp_path, VM) as site:
+        original = site.guest(VM)
+        advice.start_clone(site, original)
+
+        site.do(f"guest {original.vmid} crash", wait_s=200)
+
+        assert original.is_running
+
+
 def test_choice_for_the_copy_leaves_only_the_copy_running(tmp_path):
     with adopted(tmp_path, VM) as site:
         original = site.guest(VM)
