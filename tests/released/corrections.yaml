@@ -324,3 +324,8 @@
   step: >-
     Add a push monitor, and run `qlop setup`, which asks for its URL after the first one. Give both monitors a heartbeat of 180 seconds
     and 0 retries.
+
+- gain: >-
+    qlop starts no guest while a copy with its name and its IP address runs, as after a restore with *Unique*.
+  step: >-
+    Shut the copy down, or give it another address.
