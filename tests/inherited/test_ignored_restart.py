@@ -50,6 +50,22 @@ def test_forced_stop_applies_no_waiting_change(tmp_path):
         assert guest.config.get("bios") != "ovmf"
 
 
+@pytest.mark.parametrize("what", ["--all", "erp-app"])
+def test_approval_of_a_change_does_not_include_the_forced_stop(tmp_path, what):
+    with adopted(tmp_path, "erp-app") as site:
+        site.may_fail.add("reboot")
+        before = site.guest("erp-app").run
+        ignore_restart(site, "erp-app")
+        site.add("erp-app", "cpu: {cores: 3}")
+        site.wait(60)
+
+        answer = site.type(f"qlop approve {what} --yes", terminal=False)
+        site.sleep_through(300)
+
+        assert site.guest("erp-app").run is before
+        assert "Left out, because it stops a guest by force" in answer
+
+
 def test_question_ends_when_a_person_has_stopped_the_guest(tmp_path):
     with adopted(tmp_path, "wiki") as site:
         ignore_restart(site, "wiki")

@@ -131,6 +131,24 @@ def test_restore_brings_back_the_notes_of_its_backup(tmp_path, is_declared):
         assert (vmid != 106, text) == (True, IN_PVE)
 
 
+def test_notes_of_a_restored_guest_can_be_deleted_and_declared(tmp_path):
+    with adopted(tmp_path, "lis") as site:
+        edit(site, IN_PVE)
+        site.type("qlop backup lis --storage nas")
+        site.type("qlop restore lis --swap --yes")
+        site.sleep_through(300)
+        (vmid,) = notes_of_running(site, "lis")
+        guest = site.cluster.world.guests[vmid]
+
+        emptied = guest.config["description"].replace(IN_PVE, "")
+        site.in_api("PUT", f"/nodes/{guest.node}/qemu/{vmid}/config", description=emptied)
+        site.sleep_through(120)
+        assert notes_of_running(site, "lis") == {vmid: ""}
+
+        commit(site, "Lab")
+        assert notes_of_running(site, "lis") == {vmid: "Lab"}
+
+
 @pytest.mark.parametrize("is_deleted", [False, True])
 def test_guest_that_root_restores_gets_its_notes_from_qlop(tmp_path, is_deleted):
     spec = part("print")

@@ -18,6 +18,7 @@ ID_LENGTH_MIN = 4
 """Fewer digits of an id could be a typing error that matches another action."""
 _MOVES = "moves a disk"
 _REMOUNTS = "mounts a disk again"
+_FORCES = "stops a guest by force"
 
 
 def matches(request: Request, name: str) -> bool:
@@ -89,7 +90,7 @@ def _sharing_a_guest(requests: Sequence[Request]) -> list[Request]:
 
 
 def beside_other_changes(requests: Sequence[Request], names: Sequence[str]) -> list[Request]:
-    """Return the disk moves and mounts beside another change of their guest, unless an id names them.
+    """Return the unexpected requests beside another change of their guest, unless an id names them.
 
     The name of such a guest means the other change, also with ``--yes``.
     """
@@ -102,15 +103,18 @@ def beside_other_changes(requests: Sequence[Request], names: Sequence[str]) -> l
 
 
 def _rank(request: Request) -> int:
-    """Return the order in which a name means requests: a change, else a move, else a mount."""
-    return ("", _MOVES, _REMOUNTS).index(_why_unexpected(request))
+    """Return the order in which a name means requests: a change, a move, a mount, a forced stop."""
+    return ("", _MOVES, _REMOUNTS, _FORCES).index(_why_unexpected(request))
 
 
 def _why_unexpected(request: Request) -> str:
     """Return what a request does that may wait without a new commit. Empty for other requests.
 
-    A manifest may have named another storage for years, and a person may have unmounted a disk.
+    A manifest may have named another storage for years, a person may have unmounted a disk, and a
+    guest may have ignored a restart.
     """
+    if request.needs_force:
+        return _FORCES
     if action_name(request.action).verb is Verb.MOVE_DISK:
         return _MOVES
     return _REMOUNTS if request.remounts else ""

@@ -35,6 +35,7 @@ class Request:
     leaves_disk: bool
     remounts: bool
     """It mounts a disk that a person may have unmounted."""
+    needs_force: bool
 
     def has_impact(self, impact: Impact) -> bool:
         """Return whether the change has exactly this impact."""
@@ -100,6 +101,7 @@ def _request(document: Mapping[str, Plain]) -> Request:
         endangers_others=bool(document.get("endangers_others")),
         leaves_disk=bool(document.get("leaves_disk")),
         remounts=bool(document.get("remounts")),
+        needs_force=bool(document.get("needs_force")),
     )
 
 

@@ -255,6 +255,8 @@ class ProposedAction:
     """The request may harm the users of another guest, so ``qlop approve --all`` leaves it out."""
     leaves_disk: bool = False
     """The replacement leaves a disk behind that was persistent, so it always asks."""
+    needs_force: bool = field(default=False, repr=False)
+    """The guest has ignored a shutdown, and no approval of a change includes its forced stop."""
     shown: tuple[Change, ...] = field(default=(), repr=False)
     """Changes that are only shown, such as the pending values of a reboot. No rule or digest has them."""
     networks: tuple[str, ...] = ()

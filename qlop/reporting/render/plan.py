@@ -379,6 +379,7 @@ def approval_document(planned: Planned) -> Document:
         "endangers_others": isinstance(planned, PlannedAction) and planned.endangers_others,
         "leaves_disk": isinstance(planned, PlannedAction) and planned.leaves_disk,
         **({"remounts": True} if _remounts(planned) else {}),
+        **({"needs_force": True} if _needs_force(planned) else {}),
         **({"guest": planned.around.guest} if planned.around else {}),
         "text": [*plain(_approved_lines(planned)).splitlines()],
         **({"hints": [*planned.hints]} if planned.hints else {}),
@@ -392,6 +393,10 @@ def approval_document(planned: Planned) -> Document:
 
 def _remounts(planned: Planned) -> bool:
     return isinstance(planned.action, GrowFileSystems) and bool(planned.action.remounts)
+
+
+def _needs_force(planned: Planned) -> bool:
+    return isinstance(planned, PlannedAction) and planned.needs_force
 
 
 def action_lines(planned: Planned, head: Span | str, indent: str) -> list[Line]:

@@ -127,6 +127,7 @@ def in_sequence(
                 is_by_hand=step.is_by_hand,
                 endangers_others=step.endangers_others,
                 leaves_disk=step.leaves_disk,
+                needs_force=step.needs_force,
                 shown=step.shown,
                 networks=step.networks,
             )

@@ -30,9 +30,12 @@ def added_to(
     old: ObservedGuest | None = None,
 ) -> DesiredGuest:
     """Return ``want`` with the notes that ``guest`` inherits. ``old`` is the guest still in use."""
-    order, text = builder.orders.restores.get(want.replica), ""
-    own, watched = of_people(want, config_of(guest)), builder.watched.get(guest.vmid)
+    order = builder.orders.restores.get(want.replica)
+    own = of_people(want, config_of(guest))
+    watched = builder.watched.get(guest.vmid)
     is_edited = want.change_policy.of_field(NOTES) is ChangeMode.IGNORE  # See ``edited_notes``.
+    if order and old is None and builder.last_starts.get(want.name, order.at) > order.at:
+        order = None  # The restored guest is in use, so its notes are those of any other.
     if isinstance(order, Restore) and order.replaces != guest.vmid:
         content = content_of(builder, order.volume)
         saved = of_people(want, content.config) if isinstance(content, BackupContent) else ""
@@ -41,4 +44,6 @@ def added_to(
         text = of_people(want, config_of(old))
     elif is_edited or (mark_of(guest).generation and watched and watched.values is None):
         text = own  # It has got them before its turn.
+    else:
+        return want
     return replace(want, options={**want.options, NOTES: text}) if text else want

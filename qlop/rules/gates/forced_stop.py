@@ -212,4 +212,5 @@ def _step(builder: PlanBuilder, name: GuestName, guest: ObservedGuest) -> Propos
         impact=Impact.DOWNTIME,
         precondition=precondition_of(have, guest.power),
         role=TrialRole.UNDO if undoes else TrialRole.NONE,
+        needs_force=True,
     )

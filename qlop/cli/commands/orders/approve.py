@@ -102,8 +102,8 @@ class EmergencyOptions:
         typer.Option(
             "--all",
             help="List the waiting changes, and approve them after a question. This leaves out"
-            " fuses, and changes that lose data, move a disk or mount it again, undo a change in"
-            " PVE or endanger another guest. With --emergency: the whole cluster.",
+            " fuses, forced stops, and changes that lose data, move a disk or mount it again,"
+            " undo a change in PVE or endanger another guest. With --emergency: the whole cluster.",
         ),
     ] = False
 
