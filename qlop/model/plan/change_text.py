@@ -47,10 +47,10 @@ def shown(changes: Iterable[Change]) -> list[Change]:
     The new text too may be from people: a revert or a successor gets their notes.
     """
     return [
-        replace(one, old=one.old and HIDDEN_NOTES, new=one.new and HIDDEN_NOTES)
-        if one.field == NOTES
-        else one
-        for one in changes
+        replace(change, old=change.old and HIDDEN_NOTES, new=change.new and HIDDEN_NOTES)
+        if change.field == NOTES
+        else change
+        for change in changes
     ]
 
 

@@ -72,7 +72,8 @@ class DecisionTrail:
         self._trail.write("action-finished", facts)
 
     def _decision(self, inputs: PlanInput, planned: Planned) -> Document:
-        history, document = self._history(), action_document(planned)
+        history = self._history()
+        document = action_document(planned)
         name = planned.service if isinstance(planned, PlannedAction) else None
         commits = (
             one.commit for one in history.incomplete_commits.values() if name in one.services

@@ -73,7 +73,8 @@ def standing(inputs: PlanInput, want: DesiredGuest, guest: ObservedGuest) -> Sta
 
 def added_to(builder: PlanBuilder, guest: ObservedGuest, step: ProposedAction) -> ProposedAction:
     """Return a write to the cloud-init values of a VM with its ``upgrade`` and the VM's instances."""
-    inputs, write = builder.inputs, step.action
+    inputs = builder.inputs
+    write = step.action
     if not isinstance(write, ConfigureGuest) or write.kind is not GuestKind.VM:
         return step
     after = as_written(GuestKind.VM, config_of(guest), write.set, write.delete)
@@ -156,12 +157,15 @@ def _unedited(
     builder: PlanBuilder, guest: ObservedGuest, write: ConfigureGuest, after: GuestConfig
 ) -> str:
     """Return the instance after a write that only undoes edits in PVE, else empty text."""
-    have, watched = config_of(guest), builder.watched.get(guest.vmid)
+    watched = builder.watched.get(guest.vmid)
+    if watched is None:
+        return ""
+    have = config_of(guest)
     undone = {
         key
-        for one in (watched.open if watched else ())
-        if (key := fields.key_of(one.field)) in {*write.set, *write.delete}
-        and fields.has_value(guest, after, one.field, one.before)
+        for edit in watched.open
+        if (key := fields.key_of(edit.field)) in {*write.set, *write.delete}
+        and fields.has_value(guest, after, edit.field, edit.before)
     }
     others = {key: value for key, value in write.set.items() if key not in undone}
     rest = as_written(GuestKind.VM, have, others, {*write.delete} - undone)
