@@ -329,3 +329,9 @@
     qlop starts no guest while a copy with its name and its IP address runs, as after a restore with *Unique*.
   step: >-
     Shut the copy down, or give it another address.
+
+- gain: >-
+    `qlop approve --all` leaves out the forced stop of a guest that has not shut down. So does `qlop approve NAME`, if another change of
+    the guest waits.
+  step: >-
+    Approve a forced stop by its ID. In JSON, its request has `needs_force`.
