@@ -1,5 +1,6 @@
-# To update the digest: docker buildx imagetools inspect python:3.13-slim-bookworm
-FROM python:3.13-slim-bookworm@sha256:a5a7017efc5969e00ae2b91c8eb0631049a569652aa4ffc4501769049ae45c72 AS base
+# The tag gets the fixes of Python and Debian: build with --pull. To keep one base image, add its digest
+# as @sha256:DIGEST. `docker buildx imagetools inspect IMAGE` prints it.
+FROM python:3.14-slim-trixie AS base
 
 # Built in one image, run in another that has neither pip's leftovers nor the sources.
 FROM base AS build

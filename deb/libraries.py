@@ -1,5 +1,6 @@
-"""List the libraries in the ``site-packages`` of the Debian package, with versions and licenses."""
+"""List the libraries in the Debian package, with versions and licenses."""
 
+import json
 import re
 import sys
 from collections.abc import Iterator
@@ -12,8 +13,9 @@ from packaging.utils import canonicalize_name
 
 _HEADER = """\
 # The libraries in the Debian package of qlop, with the licenses that they declare.
-# The wheel contains only those from npm. requirements/base.txt pins the others.
-# Code inside a library, such as OpenSSL or Rust crates, is not listed: see its *.dist-info folder.
+# The wheel contains only those from npm. requirements/ pins the others.
+# Those from conda are the Python interpreter and its libraries, as conda-forge has built them.
+# Code inside a library from PyPI, such as its own OpenSSL, is not listed: see its *.dist-info folder.
 """
 _CLASSIFIER = "License :: OSI Approved :: "
 _SPDX = {"MIT License": "MIT", "ISC License": "ISC", "Apache 2.0": "Apache-2.0"}
@@ -29,15 +31,22 @@ class Library(NamedTuple):
     license: str
 
 
-def listing(site: Path) -> str:
+def listing(site: Path, interpreter: Path) -> str:
     """Return the list as text. Exit with an error if the license of a library is unknown."""
-    libraries = sorted([*_of_python(site), *_of_page(site / "qlop/daemon/web/static/vendor")])
+    vendor = site / "qlop/daemon/web/static/vendor"
+    libraries = sorted([*_of_interpreter(interpreter), *_of_python(site), *_of_page(vendor)])
     if unknown := [f"{one.name} {one.version}" for one in libraries if not one.license]:
         sys.exit(
             f"package: no readable license in {', '.join(unknown)}. No package was written."
             " Use another version, or add its way of naming the license to deb/libraries.py."
         )
     return _HEADER + "".join("{:5} {:24} {:12} {}\n".format(*one) for one in libraries)
+
+
+def _of_interpreter(interpreter: Path) -> Iterator[Library]:
+    for file in interpreter.glob("share/licenses/*/index.json"):
+        index = json.loads(file.read_bytes())
+        yield Library("conda", index["name"], index["version"], _spdx(index.get("license", "")))
 
 
 def _of_python(site: Path) -> Iterator[Library]:
@@ -82,4 +91,4 @@ def _of_page(vendor: Path) -> Iterator[Library]:
 
 
 if __name__ == "__main__":
-    sys.stdout.write(listing(Path(sys.argv[1])))
+    sys.stdout.write(listing(Path(sys.argv[1]), Path(sys.argv[2])))

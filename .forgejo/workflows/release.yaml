@@ -1,5 +1,4 @@
-# Attach the package for Debian 13 and the wheel to the release of a tag.
-# For Debian 12, use the image node:24-bookworm.
+# Attach the Debian package and the wheel to the release of a tag.
 name: release
 
 on:
@@ -11,7 +10,7 @@ jobs:
     runs-on: docker
     timeout-minutes: 30
     container:
-      image: node:24-trixie  # Debian 13 with git, and with Node.js for the checkout
+      image: node:26-trixie  # Debian 13 with git, and with Node.js for the checkout
     steps:
       - uses: actions/checkout@v4
         with:

@@ -13,7 +13,7 @@ jobs:
     runs-on: docker
     timeout-minutes: 120
     container:
-      image: node:24-bookworm  # Debian 12 with git, and with Node.js for the checkout
+      image: node:26-bookworm  # Debian 12 with git, and with Node.js for the checkout
     steps:
       - uses: actions/checkout@v4
         with:

@@ -1,4 +1,4 @@
-# Attach the Debian packages and the wheel to the release of a tag.
+# Attach the Debian package and the wheel to the release of a tag.
 name: release
 
 on:
@@ -12,11 +12,8 @@ jobs:
   package:
     runs-on: ubuntu-latest
     timeout-minutes: 30
-    strategy:
-      matrix:
-        debian: [12, 13]  # A package fits only the Python of the Debian that has built it.
     container:
-      image: debian:${{ matrix.debian }}
+      image: debian:13
     steps:
       - name: Install git, so that the checkout is a repository
         run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git
@@ -28,7 +25,7 @@ jobs:
       - run: .ci/package "$GITHUB_REF_NAME" dist/release
       - uses: actions/upload-artifact@v7
         with:
-          name: debian-${{ matrix.debian }}
+          name: release
           path: dist/release
           if-no-files-found: error
 
@@ -42,13 +39,12 @@ jobs:
     steps:
       - uses: actions/download-artifact@v8
         with:
-          pattern: debian-*
-      - name: Create the release, with both packages and the wheel of Debian 13
+          name: release
+          path: release
+      - name: Create the release
         env:
           GH_TOKEN: ${{ github.token }}
           GH_REPO: ${{ github.repository }}
         run: |
-          cp debian-12/*.deb debian-13
-          grep '[.]deb$' debian-12/*.sha256 | tee -a debian-13/*.sha256
-          gh release create "$GITHUB_REF_NAME" debian-13/* --verify-tag --title "qlop ${GITHUB_REF_NAME#v}" \
+          gh release create "$GITHUB_REF_NAME" release/* --verify-tag --title "qlop ${GITHUB_REF_NAME#v}" \
             --notes "CHANGELOG.md has the changes and the upgrade steps."

@@ -22,10 +22,11 @@ def test_image_is_built_in_a_separate_stage() -> None:
     assert instructions("FROM")[1:] == ["base AS build", "base"]
 
 
-def test_base_image_is_pinned_by_digest() -> None:
+def test_base_image_has_the_python_of_the_project() -> None:
+    version = re.escape((ROOT / ".python-version").read_text().strip())
     base = instructions("FROM")[0]
 
-    assert re.fullmatch(r"python:3\.\d+-slim-\w+@sha256:[0-9a-f]{64} AS base", base)
+    assert re.fullmatch(rf"python:{version}-slim-\w+(@sha256:[0-9a-f]{{64}})? AS base", base)
 
 
 def test_container_does_not_run_as_root() -> None:

@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 from packaging.version import Version
 
+from deb.interpreter import assemble
 from pvesim.cluster_spec import DEFAULT_TOKEN
 from qlop.cli import main
 from tests.e2e import served
@@ -18,7 +19,7 @@ from tests.guides import blocks
 from tests.guides.guide import Guide
 from tests.guides.released_links import INSTALLED_LINKS
 from tests.packaging.machine import HAS_SYSTEMD, Machine
-from tests.packaging.test_requirements import pins
+from tests.packaging.test_requirements import pins, pins_of_interpreter
 
 pytestmark = [
     pytest.mark.real,
@@ -66,6 +67,7 @@ def test_release_lists_the_pinned_libraries(package: Path) -> None:
     rows = [line.split() for line in file.read_text().splitlines()]
 
     assert {row[1]: row[2] for row in rows if row[0] == "PyPI"} == pins("base.txt")
+    assert {row[1]: row[2] for row in rows if row[0] == "conda"} == pins_of_interpreter()
     assert [row[1] for row in rows if row[0] == "npm"] == ["htm", "preact", "uplot"]
 
 
@@ -206,7 +208,9 @@ def test_qlop_is_installed_with_pip_from_the_wheel_and_from_git(
     shutil.copy(next(package.parent.glob("*.whl")), machine.path("/root/dist"))
     for folder in (ROOT / "requirements", ROOT / ".venv" / "wheels"):
         shutil.copytree(folder, machine.path(f"/root/{folder.name}"))
+    assemble(ROOT / ".venv/python-packages", machine.path("/srv/python"), Path("/srv/python"))
     offline = (
+        "PATH=$PATH:/srv/python/bin\n"
         "export PIP_NO_INDEX=1 PIP_FIND_LINKS='/root/wheels /root/wheels/build' PIP_COMPILE=0"
     )
     program = "/usr/local/bin/qlop"

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from deb.libraries import listing
+from deb import libraries
 from tests.packaging.test_version import ROOT, run
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]  # runs git and hatchling
@@ -72,6 +72,10 @@ def test_source_without_git_is_built_with_a_warning(source: Path, before: str) -
     assert COMMIT_TIME not in wheel.name
 
 
+def listing(site: Path) -> str:
+    return libraries.listing(site, site / "python")
+
+
 def site_with(site: Path, metadata: str, text: str = "All rights reserved") -> Path:
     shutil.copytree(ROOT / VENDOR, site / VENDOR)
     folder = site / "some_lib-1.2.dist-info"
@@ -100,6 +104,15 @@ def test_most_exact_license_is_listed(tmp_path: Path, metadata: str, expected: s
 def test_unreadable_license_stops_the_build(tmp_path: Path, line: str) -> None:
     with pytest.raises(SystemExit, match=r"no readable license in some-lib 1\.2"):
         listing(site_with(tmp_path, line))
+
+
+def test_library_of_python_without_a_license_stops_the_build(tmp_path: Path) -> None:
+    folder = site_with(tmp_path, "License: MIT") / "python/share/licenses/libnew"
+    folder.mkdir(parents=True)
+    (folder / "index.json").write_text('{"name": "libnew", "version": "2.0"}')
+
+    with pytest.raises(SystemExit, match=r"no readable license in libnew 2\.0"):
+        listing(tmp_path)
 
 
 @pytest.mark.parametrize(

@@ -28,6 +28,17 @@ def pins(*names: str) -> dict[str, str]:
     return found
 
 
+def pins_of_interpreter() -> dict[str, str]:
+    text = (ROOT / "requirements/conda-forge.lock").read_text()
+    return dict(re.findall(r"^python \S+/(\S+)-(\S+)-\S+ [0-9a-f]{64}$", text, re.MULTILINE))
+
+
+def test_pinned_interpreter_is_the_python_of_the_project() -> None:
+    minor = pins_of_interpreter()["python"].rpartition(".")[0]
+
+    assert (ROOT / ".python-version").read_text() == f"{minor}\n"
+
+
 @pytest.mark.parametrize("file", FILES, ids=lambda file: file.name)
 def test_packages_are_pinned_by_version_and_hash(file: Path) -> None:
     lines = re.sub(r" \\\n +", " ", file.read_text()).splitlines()

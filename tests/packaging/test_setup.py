@@ -1,7 +1,8 @@
-"""Test that ``scripts/setup`` names missing programs."""
+"""Test that ``scripts/setup`` finds the right Python, and names missing programs."""
 
 import shutil
 import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -59,8 +60,8 @@ def machine(tmp_path: Path) -> Path:
     return tmp_path
 
 
-def program(path: Path) -> None:
-    path.write_text("#!/bin/sh\n")
+def program(path: Path, script: str = "") -> None:
+    path.write_text(f"#!/bin/sh\n{script}\n")
     path.chmod(0o755)
 
 
@@ -99,6 +100,37 @@ def test_all_missing_packages_are_in_one_command(machine: Path) -> None:
         " man-db procps openssl rsync iputils-arping systemd postgresql bzip2 xz-utils mariadb-client zstd"
         " age fakeroot\n"
     )
+
+
+@pytest.fixture
+def old_machine(machine: Path) -> Path:
+    """A machine whose ``.venv`` and ``python3`` have another version of Python."""
+    for name in ("find", "mkdir", "rm"):
+        (machine / "bin" / name).symlink_to(shutil.which(name) or name)
+    for name in (".venv/bin/python", "bin/python3"):
+        program(machine / name, "exit 1")
+    return machine
+
+
+@pytest.mark.slow(reason="creates a virtual environment")
+def test_environment_with_another_python_is_replaced(old_machine: Path) -> None:
+    version = (old_machine / ".python-version").read_text().strip()
+    (old_machine / f"bin/python{version}").symlink_to(Path(sys.executable).resolve())
+    (old_machine / ".venv/.setup-run").touch()
+
+    set_up(old_machine)  # It ends at the requirements, which this machine lacks.
+
+    found = subprocess.check_output([old_machine / ".venv/bin/python", "-V"], text=True)
+    assert found.startswith(f"Python {version}.")
+    assert not (old_machine / ".venv/.setup-run").exists()
+
+
+def test_environment_stays_if_no_python_can_be_installed(old_machine: Path) -> None:
+    done = set_up(old_machine)
+
+    assert done.returncode == 1
+    assert done.stderr.endswith("as root: apt-get install python3 python3-venv\n")
+    assert (old_machine / ".venv/bin/python").exists()
 
 
 def test_tests_without_mysql_are_announced(machine: Path) -> None:
