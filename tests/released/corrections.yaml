@@ -324,3 +324,18 @@
   step: >-
     Add a push monitor, and run `qlop setup`, which asks for its URL after the first one. Give both monitors a heartbeat of 180 seconds
     and 0 retries.
+
+# Installation
+
+- gain: >-
+    qlop runs on Python 3.14. The Debian package contains it, so one package fits Debian 12 and 13, and survives an upgrade of Debian. The
+    package is only for amd64.
+  step: >-
+    Upgrade qlop to get fixes of its Python and OpenSSL: Debian's updates no longer bring them. With pip, install Python 3.14, and create
+    `/opt/qlop` again with it. In a source directory, run `scripts/setup`, which replaces `.venv`.
+
+- gain: >-
+    Certificates that the CAs of the system verify get the same strict checks on Debian 12 as on Debian 13.
+  step: >-
+    A private CA in the system's store needs the extension `keyUsage`, and its certificates need `authorityKeyIdentifier`. For the CA of
+    PVE, set `api.ca_file`.
