@@ -34,7 +34,7 @@ END"""
 PACKAGE_ON_DEBIANS_PYTHON = f"""
 mkdir -p old/DEBIAN old/usr/lib/qlop/lib/python3.11/site-packages/qlop
 /usr/bin/python3 -m venv --without-pip old/usr/lib/qlop
-printf 'Package: qlop\\nVersion: 1.6.0\\nArchitecture: all\\n' >old/DEBIAN/control
+printf 'Package: qlop\\nVersion: 1.6.0\\nArchitecture: all\\nMaintainer: test\\nDescription: old\\n' >old/DEBIAN/control
 dpkg-deb --build old; dpkg --install old.deb; test {PYTHON} -ef /usr/bin/python3
 """
 
