@@ -1,5 +1,5 @@
-# To update the digest: docker buildx imagetools inspect python:3.13-slim-bookworm
-FROM python:3.13-slim-bookworm@sha256:a5a7017efc5969e00ae2b91c8eb0631049a569652aa4ffc4501769049ae45c72 AS base
+# To update the digest: docker buildx imagetools inspect python:3.14-slim-trixie
+FROM python:3.14-slim-trixie@sha256:cd89c30eda26ee911a4611b18680086e0ea42e6f5f8cbe653d07fa7958c9cec8 AS base
 
 # Built in one image, run in another that has neither pip's leftovers nor the sources.
 FROM base AS build

@@ -1,6 +1,7 @@
 """A physical server with a small application and its database."""
 
 import subprocess
+import urllib.error
 import urllib.request
 from collections.abc import Mapping
 from ipaddress import IPv4Interface
@@ -105,6 +106,9 @@ def answer(address: str, path: str = "/") -> str:
             f"http://{address}{path}", timeout=1
         ) as page:
             return str(page.read().decode())
+    except urllib.error.HTTPError as error:
+        error.close()
+        return ""
     except OSError:
         return ""
 

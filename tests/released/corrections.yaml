@@ -335,3 +335,17 @@
     the guest waits.
   step: >-
     Approve a forced stop by its ID. In JSON, its request has `needs_force`.
+
+# Installation
+
+- gain: >-
+    qlop runs on Python 3.14. The Debian package contains it, so one package fits Debian 12 and 13, and survives an upgrade of Debian. The
+    package is only for amd64.
+  step: >-
+    Upgrade qlop to get fixes of its Python and OpenSSL: Debian's updates no longer bring them. With pip, install Python 3.14, and create
+    `/opt/qlop` again with it. In a source directory, run `scripts/setup`, which replaces `.venv`.
+
+- gain: >-
+    The servers of notifications and downloads get the same strict check of their certificates on Debian 12 as on Debian 13.
+  step: >-
+    If these servers have a private CA, it needs the extension `keyUsage`, and their certificates need `authorityKeyIdentifier`.

@@ -4,7 +4,6 @@ import asyncio
 import contextlib
 import errno
 from collections.abc import AsyncIterator, Awaitable, Callable
-from pathlib import Path
 
 import pytest
 
@@ -132,10 +131,9 @@ def test_port_without_tls_is_a_wrong_answer() -> None:
         pytest.param("everybody", "", Reply.GOOD, id="not-verified"),
     ],
 )
-def test_certificate_is_verified(
-    trust: str, host: str, reply: Reply, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    certificate = https_server.make_certificate(tmp_path, complete=True)
+@pytest.mark.parametrize("complete", [True, False], ids=["all-extensions", "private-ca"])
+def test_certificate_is_verified(trust, host, reply, *, complete, tmp_path, monkeypatch) -> None:
+    certificate = https_server.make_certificate(tmp_path, complete=complete)
     if trust == "ca":
         monkeypatch.setenv("SSL_CERT_FILE", str(certificate.ca_file))
     with https_server.serving(certificate, lambda _: https_server.Answer()) as server:
