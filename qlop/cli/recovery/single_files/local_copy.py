@@ -71,7 +71,8 @@ class _Expanded:
     """The content of a zstd stream, as a file for ``tarfile``. It notes where the data ends."""
 
     def __init__(self, read: Read) -> None:
-        self._read, self._frame = read, zstd.ZstdDecompressor()
+        self._read = read
+        self._frame = zstd.ZstdDecompressor()
         self.length = 0
         self.length_without_zeros = 0
 

@@ -88,7 +88,7 @@ class Connection:
         except ssl.SSLError:
             self._flush()  # The alert tells the server what is wrong.
             raise
-        return [ssl.DER_cert_to_PEM_cert(one) for one in self._tls.get_verified_chain()]
+        return [ssl.DER_cert_to_PEM_cert(der) for der in self._tls.get_verified_chain()]
 
     async def leave(self) -> None:
         """Say goodbye, and let the server close. Otherwise it would log a reset."""
