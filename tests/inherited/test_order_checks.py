@@ -193,6 +193,12 @@ def test_no_order_makes_an_unencrypted_backup(tmp_path):
         assert backups_of(site, order.vmid) == before
         assert f"qlop revoke {order.id}" in " ".join(site.type("qlop explain erp-app").split())
 
+        site.type(f"qlop revoke {order.id}")
+        site.sleep_through(120)
+
+        assert backups_of(site, order.vmid) == before
+        assert "ordered backup" not in " ".join(site.type("qlop explain erp-app").split())
+
 
 def test_order_must_name_what_exists_unless_that_is_unknown(tmp_path):
     with adopted(tmp_path, "erp-app") as site:

@@ -446,6 +446,7 @@ IN_FAULT_TRIALS = (
 """``tests/faults`` runs them after a clone was killed, or a node died during a task."""
 
 ON_THE_INHERITED_SITE = (
+    "backups/ordered_backups: qlop revoke",
     "backups/storage_question: qlop approve",
     "changes/unconfirmed_values: qlop approve",
     "changes/ways_to_move: qlop snapshot",
