@@ -60,6 +60,13 @@ def test_stopped_twin_is_a_risk_only_if_people_would_start_it_too() -> None:
     assert "is down too" in advice(observed, down=(100,))
 
 
+def test_twin_that_is_still_being_restored_is_no_risk() -> None:
+    twin = replace(ORIGINAL, power=Power.UNKNOWN)
+
+    assert "may be running" in advice(cluster(twin, OFF))
+    assert advice(cluster(replace(twin, lock="create"), OFF)) == STEPS
+
+
 def test_long_advice_is_never_cut_inside_a_command() -> None:
     filler = "x" * (texts.TEXT_MAX - len(" `qm start 20"))
 

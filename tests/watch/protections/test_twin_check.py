@@ -140,6 +140,12 @@ def test_remedy_keeps_either_guest_off_for_good(other, stop):
         (copy(mac=UNIQUE), (), journal(), ["works"]),
         (copy(mac=UNIQUE), (restore(),), journal(), ["name"]),
         (copy(mac=UNIQUE, name="mail"), (restore(),), journal(), ["works"]),
+        (
+            copy(mac=UNIQUE, kind=GuestKind.CONTAINER),
+            (restore(verb="vzrestore"),),
+            journal(),
+            ["works"],
+        ),
         (copy(mac=UNIQUE), (restore(60),), journal(), ["works"]),
         (copy(mac=UNIQUE), (restore(60),), journal(is_exact=False), ["name"]),
         (copy(), (restore(),), History(), ["unknown", "unread"]),
