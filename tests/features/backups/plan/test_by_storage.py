@@ -207,3 +207,11 @@ def test_audit_refuses_a_rotation_on_a_storage_that_the_manifest_does_not_name()
     findings = audit(replace(given, desired=elsewhere.desired), plan_of(given))
 
     assert "audit-retention" in [finding.code for finding in findings]
+
+
+def test_audit_refuses_a_rotation_for_a_service_without_backups():
+    given = site(own(1, 2))
+
+    findings = audit(replace(given, desired=b.desired(b.desired_guest())), plan_of(given))
+
+    assert "audit-retention" in [finding.code for finding in findings]
