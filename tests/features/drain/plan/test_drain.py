@@ -10,6 +10,7 @@ import pytest
 from qlop.adapters.pve.calls.action_calls import call_for
 from qlop.cycle.planner import planner
 from qlop.cycle.safety.audit import audit
+from qlop.model.action.action import MigrateGuest
 from qlop.model.action.action_id import approval_key
 from qlop.model.action.verb import Verb
 from qlop.model.desired.change_policy import PLACEMENT, ChangeMode, ChangePolicy
@@ -159,6 +160,29 @@ def test_approval_stays_valid_when_another_node_becomes_better() -> None:
     plan = audited(cluster(ours(kind=CT), theirs(node=b.PVE2), orders=[DRAIN, approval]))
 
     assert targets(plan) == {10000: "pve2"}
+
+
+@pytest.mark.parametrize(
+    ("drain", "moving"), [(None, 2), (DRAIN.id, 1)], ids=["by-a-person", "by-maintain"]
+)
+def test_only_moves_of_a_maintenance_take_turns(drain: OrderId | None, moving: int) -> None:
+    guests = ours(kind=CT), ours("db", 10001, kind=CT, volume="nas:vm-2-disk-0")
+    approvals = [
+        Approve(id=OrderId(f"a{number}"), action=approval_key(one.action), drain=drain, **HEAD)
+        for number, one in enumerate(audited(cluster(*guests)).awaiting_approval)
+    ]
+
+    assert len(targets(audited(cluster(*guests, orders=[DRAIN, *approvals])))) == moving
+
+
+def test_request_for_a_move_names_no_doubt_about_the_node_that_it_leaves() -> None:
+    options = {"hookscript": "nas:snippets/hook.sh"}
+    config = b.config(b.mark(), options=options, disks=[b.disk(volume="nas:vm-1-disk-0")])
+
+    (asked,) = audited(cluster(b.guest(kind=CT, config=config))).awaiting_approval
+
+    assert isinstance(asked.action, MigrateGuest)
+    assert "node pve1" not in " ".join(asked.hints)
 
 
 def test_maintenance_mode_comes_last_if_qlop_runs_under_ha() -> None:
