@@ -7,8 +7,11 @@ import pytest
 
 from qlop.model.guest.health import Condition, Health
 from qlop.model.orders.orders import EVERYTHING, Scope, ScopeKind, Silence
+from qlop.model.status.guest_record import GuestRecords
 from qlop.model.status.outage import Cause
-from qlop.model.status.silences import Silences
+from qlop.model.status.silences import Silences, includes
+from qlop.model.verdict import Held, Hold
+from tests import builders as b
 from tests.daemon.web.views import VIEW
 
 SUBJECTS = tuple(
@@ -45,6 +48,22 @@ def test_silence_of_everything_does_not_cover_what_may_lose_data_or_blinds_qlop(
 def test_longest_of_overlapping_silences_covers_a_guest():
     orders = guest("lab-1", 1), guest("lab-1", 3), guest("lab-2", 5)
     assert covering(Cause.HUNG.value, "lab-1", *orders) == orders[1]
+
+
+def test_silence_without_a_vmid_goes_by_the_name_before_an_adoption():
+    held = Held(reason=Hold.ADOPTION, message="qlop does not manage the guest yet.")
+    record = GuestRecords(STATUS).of(replace(SUBJECTS[0], vmid=None, verdict=held))
+
+    assert includes(guest("gate"), record)
+    assert not includes(guest("lab-1"), record)
+
+
+@pytest.mark.parametrize(("name", "is_covered"), [("mail", True), ("payroll", False)])
+def test_silence_of_release_1_6_covers_no_other_managed_guest_with_its_vmid(name, is_covered):
+    status = replace(STATUS, guests={110: b.guest(110, name=name)})
+    record = GuestRecords(status).of(replace(SUBJECTS[0], name=name, declared_name=name, vmid=110))
+
+    assert includes(replace(guest("mail (110)"), vmid=110), record) is is_covered
 
 
 def test_route_is_covered_with_its_balancer_or_with_all_its_guests():
