@@ -323,3 +323,19 @@ def test_record_of_an_older_journal_opens_and_a_new_one_keeps_its_format():
 
     assert record == GuestsSeen(at=record.at, gone=(100,))
     assert json.loads(record_json.encode(record))["format"] == 3
+
+
+def test_start_soon_after_an_undone_stop_is_no_second_stop(undoing):
+    press(undoing, "stop")
+    undoing.qlop("apply")
+    assert guest(undoing).is_running
+    undoing.edit(KEYS, KEYS + "power: stopped,")
+    undoing.qlop("approve db")
+    undoing.qlop("apply")
+    assert not guest(undoing).is_running
+
+    press(undoing, "start")
+    said = undoing.qlop("plan", None)
+
+    assert "1 to change" in said
+    assert "qlop undid a stop" not in said
