@@ -36,6 +36,21 @@ def test_ignored_restart_is_told_and_ends_after_an_approval(tmp_path, name):
         assert "by force" not in said(site, "qlop plan")
 
 
+def test_ignored_reboot_for_a_reverted_change_offers_no_forced_stop(tmp_path):
+    with adopted(tmp_path, "erp-app") as site:
+        site.may_fail.add("reboot")
+        guest = site.guest("erp-app")
+        cores = guest.config["cores"]
+        site.do(f"guest {guest.vmid} acpi deaf")
+        site.add("erp-app", "{cpu: {cores: 3}, changes: {impact: {reboot: do}}}")
+        site.wait(60)
+        site.add("erp-app", f"cpu: {{cores: {cores}}}")
+        site.sleep_through(300)
+
+        assert "powerdown failed" in said(site, "qlop history")
+        assert "by force" not in said(site, "qlop plan")
+
+
 def test_forced_stop_applies_no_waiting_change(tmp_path):
     with adopted(tmp_path, "erp-app") as site:
         site.add("erp-app", "bios: ovmf")
