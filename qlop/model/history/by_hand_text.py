@@ -64,11 +64,11 @@ def way_back(guest: Watched, changes: Iterable[HandChange]) -> str:
     return f"To bring it back: `qlop import {guest.name} --undone{notes}`."
 
 
-def next_stop(changes: Iterable[HandChange]) -> str:
+def next_stop(undone: Iterable[HandChange]) -> str:
     """Return what another stop does, empty unless qlop undid one without a question."""
-    for change in changes:
+    for change in undone:
         is_stop = change.field == POWER and change.after != Power.RUNNING.value
-        if is_stop and change.state is HandState.UNDONE and change.approval is None:
+        if is_stop and change.approval is None:
             return "If somebody stops it again within an hour, it stays off."
     return ""
 
