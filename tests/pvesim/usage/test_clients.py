@@ -23,7 +23,7 @@ PLAYBOOK = """
         password: long-enough
     - community.proxmox.proxmox_snap: {vmid: 102, snapname: before-update}
     - community.proxmox.proxmox_pool: {poolid: web}
-    - community.proxmox.proxmox_pool_member: {poolid: web, member: "102"}
+    - community.proxmox.proxmox_pool_member: {poolid: web, members: [{vm: "102"}]}
     - community.proxmox.proxmox_user: {userid: ani@pve, password: long-enough}
     - community.proxmox.proxmox_nic: {vmid: 9001, interface: net1, bridge: vmbr0, model: virtio}
     - community.proxmox.proxmox_backup:
@@ -65,7 +65,7 @@ def test_ansible_collection_manages_guests(pvesim_cluster: ServedCluster, tmp_pa
         "ok=8",
         "changed=8",
         "failed=0",
-    ]
+    ], done.stdout
 
 
 @pytest.mark.real
