@@ -5,6 +5,7 @@ from datetime import datetime
 from enum import Enum
 
 from qlop.model.ids import ActionId, SubjectId, VmId
+from qlop.model.messages.remedy import joined
 from qlop.model.value_class import value_class
 
 
@@ -178,7 +179,7 @@ def merged(*holds: Held | None) -> Held | None:
     return Held(
         reason=found[0].reason,
         message=" ".join(held.message for held in found),
-        remedy=" ".join(dict.fromkeys(held.remedy for held in urgent_first if held.remedy)),
+        remedy=joined(dict.fromkeys(held.remedy for held in urgent_first)),
         is_refused=all(held.is_refused for held in found),
         is_stuck=any(held.is_stuck for held in found),
         repeats_request=all(held.repeats_request for held in found),

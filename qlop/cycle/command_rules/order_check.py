@@ -49,19 +49,17 @@ def check_names(view: View, new: Sequence[Order]) -> None:
         return
     known = known_in(status)
     for order in new:
-        match order:
-            case kind.Suspend(is_for_server_copy=True) | kind.Suspend(is_for_restore=True):
-                pass  # The manifest may not be in force yet.
-            case kind.Suspend() | kind.Silence() | kind.BreakGlass():
-                known.check(order.scope)
-            case kind.Restart() | kind.BackUp() | kind.RunLoadTest():
-                known.check(Scope(kind=ScopeKind.SERVICE, name=order.service))
-            case kind.Drain():
-                known.check(Scope(kind=ScopeKind.NODE, name=order.node))
-            case kind.Revoke() if all(given.id != order.order for given in (*view.orders(), *new)):
+        if isinstance(order, kind.Suspend) and (order.is_for_server_copy or order.is_for_restore):
+            continue  # The manifest may not be in force yet.
+        if isinstance(order, kind.Suspend | kind.Silence | kind.BreakGlass):
+            known.check(order.scope)
+        elif isinstance(order, kind.Restart | kind.BackUp | kind.RunLoadTest):
+            known.check(Scope(kind=ScopeKind.SERVICE, name=order.service))
+        elif isinstance(order, kind.Drain):
+            known.check(Scope(kind=ScopeKind.NODE, name=order.node))
+        elif isinstance(order, kind.Revoke):
+            if all(given.id != order.order for given in (*view.orders(), *new)):
                 raise CommandError(f"there is no order {order.order}")
-            case _:
-                pass
 
 
 def _check_fuse(inputs: PlanInput | None, plan: Plan | None, new: Sequence[Order]) -> None:

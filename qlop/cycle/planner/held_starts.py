@@ -7,8 +7,8 @@ from qlop.model.action.action import ResumeGuest, StartGuest
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.hold_table import HOLDS, Awaits
+from qlop.model.messages.remedy import has_warning
 from qlop.model.observed.state import ObservedGuest
-from qlop.model.plan.start_advice import has_warning
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 

@@ -1,7 +1,7 @@
 """Describe what a person can do, with each command as a value that a test can run."""
 
 import shlex
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from typing import Self
 
@@ -27,12 +27,15 @@ class Remedy(str):  # noqa: SLOT000 - a subclass of str can't have slots
     """A text that knows its commands. It is a text because JSON and the journal store it as one."""
 
     commands: tuple[Command, ...]
+    warns: bool
+    """It names a risk of the start that it advises."""
 
-    def __new__(cls, *parts: str | Command) -> Self:
+    def __new__(cls, *parts: str | Command, warns: bool = False) -> Self:
         """Join the parts, as in ``Remedy("Run ", command("qlop", "doctor"), ".")``."""
         texts = (f"`{part.text}`" if isinstance(part, Command) else part for part in parts)
         remedy = super().__new__(cls, "".join(texts))
         remedy.commands = tuple(one for part in parts for one in commands_in(part))
+        remedy.warns = warns or any(map(has_warning, parts))
         return remedy
 
 
@@ -43,8 +46,18 @@ def chained(commands: Sequence[Command]) -> Remedy:
     return remedy
 
 
+def joined(sentences: Collection[str]) -> Remedy:
+    """Return sentences as one text, which warns if one of them does."""
+    return Remedy(" ".join(filter(None, sentences)), warns=any(map(has_warning, sentences)))
+
+
 def commands_in(remedy: str | Command) -> tuple[Command, ...]:
     """Return the commands of a remedy. A plain text has none."""
     if isinstance(remedy, Command):
         return (remedy,)
     return remedy.commands if isinstance(remedy, Remedy) else ()
+
+
+def has_warning(remedy: str | Command) -> bool:
+    """Return whether a remedy names a risk of its start."""
+    return isinstance(remedy, Remedy) and remedy.warns

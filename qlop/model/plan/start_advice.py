@@ -9,7 +9,7 @@ from typing import Final
 
 from qlop.model.guest.guest import Power
 from qlop.model.ids import VmId
-from qlop.model.messages.remedy import Remedy, chained, command
+from qlop.model.messages.remedy import Remedy, chained, command, has_warning
 from qlop.model.messages.text import first_names
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlanInput
@@ -17,7 +17,6 @@ from qlop.model.plan.relocation import is_retired
 from qlop.model.plan.twins import Likeness, Twins, way_to_stop
 from qlop.model.reading import Known
 
-_WARNING: Final = "Do not start it yet."
 _OFF: Final = frozenset({Power.STOPPED, Power.SUSPENDED})
 
 
@@ -36,7 +35,9 @@ class StartAdvice:
         if guest is None or has_warning(steps):
             return steps
         risk = self._beside_copy(guest, down) or self._replaced(guest) or self._old_disks(guest)
-        return Remedy(f"{_WARNING} ", risk, " Only then: ", steps) if risk else steps
+        if not risk:
+            return steps
+        return Remedy("Do not start it yet. ", risk, " Only then: ", steps, warns=True)
 
     @cached_property
     def _twins(self) -> Twins:
@@ -114,8 +115,3 @@ class StartAdvice:
             " To copy that data, see docs/emergencies/failover.md."
             " Decide whether users can work without it.",
         )
-
-
-def has_warning(remedy: str) -> bool:
-    """Return whether a remedy names a risk of its start."""
-    return _WARNING in remedy

@@ -5,8 +5,7 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from qlop.model.guest.health import CheckState, Condition
-from qlop.model.messages.remedy import commands_in
-from qlop.model.plan.start_advice import has_warning
+from qlop.model.messages.remedy import commands_in, has_warning
 from qlop.model.status.guest_record import GuestRecord
 from qlop.model.status.needs import Need
 from qlop.model.status.outage import Cause

@@ -3,11 +3,10 @@
 from collections.abc import Iterable
 from typing import assert_never
 
-from qlop.model.messages.remedy import Remedy
+from qlop.model.messages.remedy import Remedy, has_warning
 from qlop.model.orders.endless import written_end
 from qlop.model.orders.orders import Approve, BreakGlass, Freeze, ScopeKind, Silence, Suspend
 from qlop.model.orders.silence import command_to_end, given_with, suspended_scope
-from qlop.model.plan.start_advice import has_warning
 from qlop.model.status.needs import Need
 from qlop.model.status.problem import Batch, Delay, Problem, Proof
 from qlop.model.status.status import Status, SubjectStatus

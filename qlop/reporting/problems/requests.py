@@ -19,14 +19,13 @@ from qlop.model.guest.wording import DIFFERS
 from qlop.model.history import by_hand_text
 from qlop.model.history.by_hand import SERIES_GAP
 from qlop.model.ids import GuestName
-from qlop.model.messages.remedy import Remedy, command
+from qlop.model.messages.remedy import Remedy, command, has_warning
 from qlop.model.messages.text import sentence, short
 from qlop.model.orders.orders import approval_id
 from qlop.model.plan.change_text import values_text
 from qlop.model.plan.edit_around import EditAround
 from qlop.model.plan.plan import Planned, PlannedAction
 from qlop.model.plan.reason import Reason
-from qlop.model.plan.start_advice import has_warning
 from qlop.model.status.needs import Need
 from qlop.model.status.problem import NOTE, Delay, Problem, Problems, Proof
 from qlop.model.status.status import Status

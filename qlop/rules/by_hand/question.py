@@ -22,11 +22,11 @@ from qlop.model.guest.value_record import checksum
 from qlop.model.history import by_hand_text
 from qlop.model.history.by_hand import SIZE, HandChange, HandState, Watched
 from qlop.model.hold_table import STOPS_CARE
+from qlop.model.messages.remedy import has_warning, joined
 from qlop.model.messages.text import sentence
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders.orders import Approve, approval_id
 from qlop.model.plan.plan import NOTES, ProposedAction
-from qlop.model.plan.start_advice import has_warning
 from qlop.model.verdict import Held, Hold, held_in
 from qlop.rules.builder import approvals
 from qlop.rules.builder.plan_builder import PlanBuilder
@@ -210,7 +210,7 @@ def _ask(builder: PlanBuilder, live: Fields, found: Watched) -> None:
         held = Held(
             reason=Hold.APPROVAL,
             message=sentence(what),
-            remedy=" ".join(hints),
+            remedy=joined(hints),
             approval=key,
             repeats_request=True,
         )

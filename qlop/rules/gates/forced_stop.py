@@ -17,6 +17,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.history.records import Failure
 from qlop.model.history.trial import TrialRole
 from qlop.model.ids import ActionId, GuestName
+from qlop.model.messages.remedy import joined
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders.orders import approval_id
 from qlop.model.plan.plan import ProposedAction
@@ -157,12 +158,12 @@ def _ask(
     (planned,) = in_sequence([step], *builder.replicas[guest.vmid])
     key = approval_id(approval_key(step.action))
     if late := late_order.warning(builder, builder.replicas[guest.vmid]):
-        other_way = f"{late} {other_way}"
+        other_way = joined([late, other_way])
+    force = f"To stop it by force: `qlop approve {key}`. Data that it has not written yet is then lost."
     request = Held(
         reason=Hold.APPROVAL,
         message=f"{why} Waiting for an approval to stop it by force.",
-        remedy=f"To stop it by force: `qlop approve {key}`. Data that it has not written yet is"
-        f" then lost. {other_way}".rstrip(),
+        remedy=joined([force, other_way]),
         approval=key,
         needs_force=True,
     )

@@ -49,7 +49,7 @@ def test_assistant_learns_the_reasons_and_no_notes(guide: Guide, tmp_path: Path)
         operate = site.qlop("token", "ani", "--operate").stdout
         with run_daemon(site) as daemon:
             wait_until(lambda: "succeeded" in site.qlop("history", "do").stdout, why=daemon.log)
-            wait_until(lambda: NOTES in site.qlop("plan").stdout)  # People do see the notes.
+            wait_until(lambda: "(not shown)" in site.qlop("plan").stdout)  # The notes differ.
 
             asyncio.run(converse(daemon, tmp_path / "assistant-token", operate))
 

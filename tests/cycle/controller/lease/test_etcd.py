@@ -1,9 +1,9 @@
 """The lease works in a real etcd that requires TLS and a client certificate."""
 
 import asyncio
-import contextlib
 import json
 import subprocess
+import urllib.error
 import urllib.request
 from base64 import b64encode
 from collections.abc import Iterator
@@ -30,11 +30,13 @@ def post(etcd: Given, path: str, **sent: object) -> dict[str, Any]:
     context = client_context(Path(etcd["ca_file"]))
     context.load_cert_chain(etcd["cert_file"], etcd["key_file"])
     url = f"{etcd['endpoints'].split()[-1]}/v3/{path}"
-    with (
-        contextlib.suppress(OSError),
-        urllib.request.urlopen(url, json.dumps(sent).encode(), 10, context=context) as answer,
-    ):
-        return {"header": {}, **json.load(answer)}
+    try:
+        with urllib.request.urlopen(url, json.dumps(sent).encode(), 10, context=context) as answer:
+            return {"header": {}, **json.load(answer)}
+    except urllib.error.HTTPError as error:
+        error.close()
+    except OSError:
+        pass
     return {}
 
 
