@@ -19,6 +19,8 @@ Target = tuple[str, int]
 Connect = Callable[[Target], socket.socket]
 """Returns a connection, or raises ``OSError``."""
 
+_BACKLOG = 4096
+"""The limit of Linux. Portable builds of Python have only 128 in ``socket.SOMAXCONN``."""
 _CHUNK_BYTES = 65536
 
 
@@ -37,7 +39,7 @@ def unix_socket(path: Path, connect: Connect) -> contextlib.AbstractContextManag
             _join(client, guest)
 
     path.unlink(missing_ok=True)
-    listener = socket.create_server(str(path), family=socket.AF_UNIX, backlog=socket.SOMAXCONN)
+    listener = socket.create_server(str(path), family=socket.AF_UNIX, backlog=_BACKLOG)
     return _serving(listener, answer)
 
 
