@@ -13,10 +13,12 @@ _HALF_A_YEAR = timedelta(days=182)
 
 def is_same_time(one: str, other: str, now: datetime) -> bool:
     """Return whether two time zones have the same time, now and in half a year."""
+    if one == other:
+        return True
     try:
         zones = ZoneInfo(one), ZoneInfo(other)
     except ZoneInfoNotFoundError, ValueError:
-        return one == other
+        return False
     days = (now, now + _HALF_A_YEAR)
     return all(
         day.astimezone(zones[0]).utcoffset() == day.astimezone(zones[1]).utcoffset()

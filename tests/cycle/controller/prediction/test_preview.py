@@ -39,9 +39,18 @@ async def test_active_manifests_have_the_plan_of_the_daemon() -> None:
     assert found.seen_at == HAVE.taken_at
 
 
-async def test_empty_plan_of_the_daemon_is_not_made_again() -> None:
+@pytest.mark.parametrize(
+    "of_daemon",
+    [
+        {"runs_load_tests": True},
+        {"last_addresses": {b.WEB_VMID: ()}},
+        {"replica_starts": {b.WEB_VMID: object()}},
+    ],
+    ids=",".join,
+)
+async def test_empty_plan_of_the_daemon_is_not_made_again(of_daemon) -> None:
     last = await run_cycle(Setup(WANT, [HAVE]))
-    last = replace(last, inputs=replace(last.inputs, runs_load_tests=True))
+    last = replace(last, inputs=replace(last.inputs, **of_daemon))
 
     found = await preview.planned(FixedManifests(WANT), last, Past(), Ids())
 
