@@ -117,7 +117,7 @@ def test_tutorial_needs_no_cluster(guide: Guide, tmp_path: Path) -> None:
                 report = run(guide.take("qlop report"))
                 assert "not interrupted" in report
                 assert "by Ani: Describe the web server" in " ".join(report.split())
-                run(guide.take("qlop new shop"))
+                run(f"{guide.take('qlop new shop').rstrip()} --yes")  # As Enter at each question.
                 assert "shop" in run(guide.take("git add shop.yaml"))
                 status = guide.take("qlop status")
                 wait_until(lambda: "Nothing is down." in run(status), why=lambda: run(status))

@@ -44,6 +44,8 @@ TO_SEND = {
 }
 INDISPENSABLE = TO_READ | TO_RUN | TO_SEND
 """Without some functions of these modules, qlop can't read or send at all."""
+CONTAINS_ACTIONS = "qlop.cycle.executor.executor:Executor._run_contained"
+"""It contains the errors of actions, so nothing contains its own."""
 
 
 @pytest.fixture(scope="module")
@@ -54,7 +56,7 @@ def functions(tmp_path_factory):
 def judge(played, function):
     assert not played.harm, played.report()
     assert not played.repetitions(), played.report()
-    is_indispensable = function.__module__ in INDISPENSABLE
+    is_indispensable = function.__module__ in INDISPENSABLE or played.function == CONTAINS_ACTIONS
     if silences := played.silences():
         assert is_indispensable, f"{silences} not told\n{played.report()}"
         assert 200 not in played.probes.values(), played.report()
