@@ -325,6 +325,15 @@ def ordered_cases() -> tuple[ActionCase, ...]:
     restarts = _for_both_kinds(
         Verb.RESTART, _DEFAULT, _DEFAULT, f"POST {_ON}/status/reboot", ("qmreboot", "vzreboot")
     )
+    gentle = ActionCase(
+        name="shutdown-of-restart",
+        kind=CT,
+        verb=Verb.RESTART,
+        before=ServiceSpec(then_stop=False),
+        after=ServiceSpec(then_stop=False),
+        route="POST /nodes/{node}/lxc/{vmid}/status/shutdown",
+        task="vzshutdown",
+    )
     reset = ActionCase(
         name="reset",
         kind=VM,
@@ -335,7 +344,7 @@ def ordered_cases() -> tuple[ActionCase, ...]:
         task="qmreset",
     )
     return (
-        *(replace(one, orders=(_restart(is_reset=False),)) for one in restarts),
+        *(replace(one, orders=(_restart(is_reset=False),)) for one in (*restarts, gentle)),
         replace(reset, orders=(_restart(is_reset=True),)),
     )
 

@@ -47,6 +47,10 @@ def _no_verified_dumps() -> VerifiedDumps:
     return {}
 
 
+def _no_addresses(_: Observed) -> LastAddresses:
+    return {}
+
+
 def _no_writing() -> Writing:
     return Writing()
 
@@ -61,7 +65,7 @@ class BackgroundWork:
     """Returns when the stored dumps were taken."""
     verified_dumps: Callable[[], VerifiedDumps] = _no_verified_dumps
     writing: Callable[[], Writing] = _no_writing
-    last_addresses: Callable[[], LastAddresses] = dict
+    last_addresses: Callable[[Observed], LastAddresses] = _no_addresses
     replica_starts: Callable[[], ReplicaStarts] = dict
 
 
@@ -131,7 +135,7 @@ class InputBuilder:
             runs_load_tests=runs_load_tests,
             reads=active.reads,
             cluster_ahead=ahead,
-            last_addresses=self.background.last_addresses(),
+            last_addresses=self.background.last_addresses(observed),
             replica_starts=self.background.replica_starts(),
         )
         with contained(judgement("the dumps and the secrets", stops_plan=True)):
@@ -155,7 +159,7 @@ class InputBuilder:
             observed=observed,
             orders=orders,
             caller=self.caller,
-            last_addresses=self.background.last_addresses(),
+            last_addresses=self.background.last_addresses(observed),
             replica_starts=self.background.replica_starts(),
         )
 

@@ -97,6 +97,7 @@ def test_pinned_single_errors_keep_the_law(tmp_path, function):
 
 
 @pytest.mark.filterwarnings("ignore:coroutine .* was never awaited")  # The bug has dropped it.
+@pytest.mark.filterwarnings("ignore:unclosed <socket")  # The same for a new connection.
 @pytest.mark.parametrize("draw", range(DRAWS + SINGLE_DRAWS))
 def test_drawn_bug_keeps_the_law(tmp_path, functions, pytestconfig, record_property, draw):
     function = random.Random(f"{pytestconfig.option.hypothesis_seed}/{draw}").choice(functions)

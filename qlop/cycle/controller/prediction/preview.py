@@ -152,7 +152,7 @@ async def planned(
                 dumps=lambda: inputs.dumps,
                 verified_dumps=lambda: inputs.verified_dumps,
                 writing=lambda: inputs.writing,
-                last_addresses=lambda: inputs.last_addresses,
+                last_addresses=lambda _: inputs.last_addresses,
                 replica_starts=lambda: inputs.replica_starts,
             ),
             placements=inputs.placements,

@@ -115,10 +115,13 @@ class SiteWatch:
             self._save()
         return replace(status, watched=self._report)
 
-    def last_addresses(self) -> LastAddresses:
-        """Return what each guest has last reported."""
-        guests = self._memory.guests
-        return {vmid: known.addresses for vmid, known in guests.items() if known.addresses}
+    def last_addresses(self, observed: Observed) -> LastAddresses:
+        """Return what each guest that still exists has last reported."""
+        return {
+            vmid: known.addresses
+            for vmid, known in self._memory.guests.items()
+            if known.addresses and vmid in observed.guests
+        }
 
     def _note(self, inputs: PlanInput, status: Status) -> None:
         observed = inputs.observed
