@@ -155,7 +155,7 @@ async def _resolve_hold(prepared: PreparedCase, daemon: DaemonRun) -> bool:
         if template := re.search(r"`pct (unlock \d+)`", held.message):
             commands.do(prepared.cluster, template[1], now)
             return True
-        if "To roll back: `qlop approve" in held.remedy:
+        if "To roll back: `qlop approve" in held.remedy or held.needs_force:
             daemon.orders += (
                 approval_of(*daemon.last.plan.awaiting_approval, len(daemon.orders)),
             )
