@@ -6,6 +6,7 @@ from datetime import timedelta
 from hashlib import sha256
 from ipaddress import ip_address
 
+from qlop.manifest import written
 from qlop.manifest.check_service import check_service
 from qlop.manifest.checks.secrets import check_secrets
 from qlop.manifest.checks.user_data import check_user_data
@@ -150,6 +151,7 @@ def _service(
         overridden=origins.overridden,
         not_inherited=origins.not_inherited,
         unwritten=options.unwritten(spec, origins.layers),
+        written=written.text_of(entry, origins.merged),
         origin=entry.origin,
     )
 

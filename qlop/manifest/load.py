@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from hashlib import sha256
 
-from qlop.manifest import crosscheck
+from qlop.manifest import crosscheck, written
 from qlop.manifest.convert.converted import Converted
 from qlop.manifest.convert.source import Sources
 from qlop.manifest.convert_cluster import check_cluster, convert_cluster, image_storage
@@ -139,6 +139,9 @@ def load(tree: SourceTree, before: Loaded | None = None) -> Loaded:
             templates=templates,
             secrets=secrets,
         )
+        named = (path for path in files if path in memory.for_guests or name_of_file(path))
+        digests = {path: files[path].digest for path in named}
+        desired = replace(desired, documents=written.documents(entries), files=digests)
     memory = replace(
         memory, files=files, services=plain, secrets=secrets, tree_findings=tree.findings
     )

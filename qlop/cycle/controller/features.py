@@ -19,6 +19,7 @@ from qlop.features.drain.plan.unplanned_drains import unplanned_drains
 from qlop.features.drain.run.maintenance_file import MaintenanceFile
 from qlop.features.drain.show.drain import drain_events
 from qlop.features.dumps.plan import choose
+from qlop.features.firewall.plan import evidence
 from qlop.features.firewall.plan.lost_change import settle_rules
 from qlop.features.load_tests.run.runner import LoadTestRunner, failed_tests
 from qlop.features.restore_tests.plan.restore_proof import failed_restore_tests
@@ -283,3 +284,7 @@ def settle_object(
         lost_at = change.doubtful_since or change.intended.at
         return settle_rules(change.intended, observed.firewalls.get(service), lost_at)
     return lost_answers.settle_object(change, observed, now)
+
+
+final_access_text = evidence.final_access_text
+"""Return what the firewall of a service does after all steps of a change."""

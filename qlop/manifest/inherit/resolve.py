@@ -29,6 +29,8 @@ class ValueOrigins:
     card_places: Mapping[Path, tuple[str, int]] = field(default_factory=dict)
     """For each key in ``networks``: the label of its document, and the position of its entry there."""
     not_inherited: Mapping[str, str] = field(default_factory=dict)
+    merged: Mapping[str, Yaml] = field(default_factory=dict)
+    """The own and the inherited values, as they are written."""
 
     def origin(self, path: Path) -> Origin:
         """Return the place of the value at ``path`` below ``spec``."""
@@ -101,6 +103,7 @@ class Resolver:
                 inherited[path_text(path)] = label
         origins = ValueOrigins(
             entry=entry,
+            merged=merged,
             inherited=inherited,
             card_places=places,
             not_inherited={

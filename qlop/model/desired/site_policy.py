@@ -21,6 +21,13 @@ class Prune(Enum):
     """The guest is shut down, kept for a time, and destroyed. Only this mode loses data."""
 
 
+PRUNE_FATES = {
+    Prune.NEVER: "Removed guests are kept as they are",
+    Prune.STOP: "Removed guests are shut down",
+    Prune.DESTROY: "Removed guests are shut down, and later destroyed with their data",
+}
+
+
 class BackupNeed(Enum):
     """Which backup must exist before a guest is destroyed."""
 

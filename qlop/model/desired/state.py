@@ -409,6 +409,8 @@ class DesiredService:
     """By slot: the inherited VLAN and gateways that a complete entry of ``networks`` drops."""
     unwritten: Mapping[str, str] = field(default_factory=dict, compare=False, repr=False)
     """The text of each value that qlop would write, if the guest were a VM with ``cloudInit``."""
+    written: str = field(default="{}", compare=False, repr=False)
+    """Its own and its inherited keys as JSON, in the spelling of the manifests."""
     origin: Origin
 
     @property
@@ -482,6 +484,10 @@ class Desired:
     templates: Mapping[str, DesiredTemplate] = field(default_factory=dict)
     images: frozenset[str] = frozenset()
     """The volume ids of the files that qlop fetches and keeps."""
+    documents: Mapping[tuple[str, str], str] = field(default_factory=dict, repr=False)
+    """Like ``DesiredService.written``, for each other document by its kind and name."""
+    files: Mapping[str, bytes] = field(default_factory=dict, repr=False)
+    """The digest of each file for guests and of each encrypted secret, by path."""
 
     @property
     def mounting_services(self) -> set[ServiceName]:

@@ -14,6 +14,7 @@ from qlop.model.ids import ActionId, GuestName, NodeName, ServiceName, SubjectId
 from qlop.model.messages.finding import Finding
 from qlop.model.messages.labels import NO_LABELS, Labels
 from qlop.model.outcomes.key_outcome import KeyOutcome
+from qlop.model.plan.key_change import KeyChange
 from qlop.model.plan.needed_privilege import NeededPrivilege
 from qlop.model.plan.plan import Change, Plan, Planned, TrippedFuse
 from qlop.model.value_class import value_class
@@ -113,6 +114,8 @@ class Preview:
     """None if nobody has asked for it, or if the plan is not reliable."""
     outcomes: tuple[KeyOutcome, ...] = field(default=(), repr=False)
     """What becomes of each changed key."""
+    changed_keys: tuple[KeyChange, ...] = field(default=(), repr=False)
+    """How the manifests differ from those in force. Empty if these are unknown."""
     needed_privileges: tuple[NeededPrivilege, ...] = field(default=(), repr=False)
     """What the token needs for the changed keys."""
     standing: StandingWarnings = field(default=StandingWarnings(), repr=False)
@@ -159,13 +162,15 @@ class AdoptionPreview:
 # Tell the holds that only make a change wait from those that refuse it.
 
 
-def refused(plan: Plan) -> list[SubjectVerdict]:
-    """Return the verdicts that fail ``qlop plan --strict``."""
-    return [
-        one
-        for one in plan.all_verdicts
-        if (held := held_in(one.verdict)) is not None and refuses(held)
-    ]
+def refused(preview: Preview) -> list[tuple[SubjectVerdict, Held]]:
+    """Return the holds that fail ``qlop plan --strict``. Those that the base has too do not."""
+    earlier = (preview.comparison or Comparison()).earlier_holds
+    holds = []
+    for verdict in preview.plan.all_verdicts if preview.plan else ():
+        held = held_in(verdict.verdict)
+        if held is not None and refuses(held) and verdict.subject not in earlier:
+            holds.append((verdict, held))
+    return holds
 
 
 def refuses(held: Held) -> bool:

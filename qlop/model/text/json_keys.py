@@ -139,7 +139,7 @@ JSON_KEYS = {
     "GuestRow.subject": """name label subject vmid kind node service is_managed state power health
         reason os_type cpu memory_share memory_used_bytes memory_bytes disk_used_bytes disk_share
         fullest unmeasured_mount_points addresses tags backup_at is_backup_known backup_alert
-        is_silenced""",
+        is_silenced name_in_pve""",
     "GuestTable": "at problem nodes guests",
     "HandChange": """field before after at noticed_at by state ended_at is_secret is_certain
         unseen_since approval approved_for is_written""",
@@ -149,6 +149,7 @@ JSON_KEYS = {
     "ImageSource": "volume image",
     "IsoSource": "volume image slot",
     "JudgedCase": "at subject service check step was_taken result recovered_at",
+    "KeyChange": "kind names key old new effect",
     "KeyOutcome": "guest key outcome reason remedy",
     "Known": "value",
     "ListedBackup": """taken_at vmid volume size_bytes is_protected counts is_in_doubt reason

@@ -5,17 +5,24 @@ from dataclasses import replace
 
 from qlop.features.drain.show.drain import failure_warnings
 from qlop.model.messages.finding import Severity
+from qlop.model.messages.text import after_colon, names_text, short
 from qlop.model.plan import change_text
 from qlop.model.plan.preview import AdoptionPreview, Preview, refused
 from qlop.model.text.json_value import Document, json_value
 from qlop.model.text.labelled import labelled
 from qlop.model.text.line import Line, Span, Tone, in_zone, line
+from qlop.model.units import counted
 from qlop.reporting.descriptions.request import change_lines
+from qlop.reporting.render.changed_keys import key_lines, listed
 from qlop.reporting.render.finding import finding_document, findings_lines
 from qlop.reporting.render.lookahead import lookahead_lines
-from qlop.reporting.render.plan import action_document, plan_document, plan_lines
+from qlop.reporting.render.plan import action_document, plan_document, plan_lines, shared_holds
 from qlop.reporting.render.preview_markdown import preview_markdown, removal_texts
 from qlop.reporting.render.standing_warnings import without_standing
+
+CAUSES_MAX = 3
+CAUSE_LENGTH_MAX = 200
+"""The reason for a refusal is one line. The plan has all causes, with their remedies."""
 
 
 def preview_lines(preview: Preview) -> list[Line]:
@@ -34,6 +41,9 @@ def preview_lines(preview: Preview) -> list[Line]:
         line(Span(f"{title}: ", Tone.WARN), text)
         for title, text in removal_texts(preview.comparison)
     ]
+    body = [*key_lines(preview.changed_keys), *body]
+    if not plan.actions and (keys := listed(preview.changed_keys)):
+        summary = (*summary, Span(f" The manifests have {counted(len(keys), 'change')}."))
     body = [*removals, line(), *body] if removals else body
     lines = [*findings_lines(findings), *body, *([*later, line()] if later else []), summary]
     lines = labelled(lines, preview.labels)
@@ -59,7 +69,9 @@ def preview_document(preview: Preview) -> Document:
     return {
         **document,
         "removed": json_value(found.removed) if found and not found.doubt else None,
-        "refused": [one.subject for one in refused(preview.plan)] if preview.plan else [],
+        "refused": [verdict.subject for verdict, _ in refused(preview)],
+        "refusal": _refusal(preview),
+        "changed_keys": json_value(preview.changed_keys),
         "expected_fuses": json_value(preview.expected_fuses),
         "outcomes": json_value(preview.outcomes),
         "error": preview.problem,
@@ -69,6 +81,21 @@ def preview_document(preview: Preview) -> Document:
         "commit": json_value(preview.commit),
         "markdown": preview_markdown(preview),
     }
+
+
+def _refusal(preview: Preview) -> str:
+    """Return one sentence on who fails ``--strict``, and why. Empty if nobody does."""
+    holds = refused(preview)
+    if preview.plan is None or not holds:
+        return ""
+    causes = shared_holds(holds, preview.plan, subject=lambda pair: pair[0].subject)
+    texts = []
+    for cause in causes[:CAUSES_MAX]:
+        why = short(after_colon(cause.texts[0]), CAUSE_LENGTH_MAX).removesuffix(".")
+        texts.append(f"{names_text(cause.subjects)} ({why})")
+    if others := [name for cause in causes[CAUSES_MAX:] for name in cause.subjects]:
+        texts.append(names_text(others))
+    return f"qlop refuses the changes of {', and of '.join(texts)}."
 
 
 # Show what adopting guests would change.

@@ -5,7 +5,7 @@ from itertools import chain
 
 from qlop.model.action.action_id import approval_key
 from qlop.model.desired.commit import BEHIND
-from qlop.model.desired.site_policy import Prune
+from qlop.model.desired.site_policy import PRUNE_FATES
 from qlop.model.guest.build_mark import template_in_name
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import GuestName, SubjectId
@@ -27,6 +27,7 @@ from qlop.model.units import counted
 from qlop.model.verdict import Hold, SubjectVerdict, held_in
 from qlop.reporting.descriptions.action import planned_text
 from qlop.reporting.descriptions.request import IMPACT_WORDS, networks_of
+from qlop.reporting.render.changed_keys import key_markdown
 from qlop.reporting.render.finding import once_each
 from qlop.reporting.render.lookahead import new_actions
 from qlop.reporting.render.outcomes import all_names, beyond_plan, outcome_markdown
@@ -39,11 +40,6 @@ HOLDS_MAX = 10
 REASON_LENGTH_MAX = 800
 DETAILS_LENGTH_MAX = 30_000
 """Git servers refuse comments with more than 64 KiB."""
-_FATES = {
-    Prune.NEVER: "Removed guests are kept as they are",
-    Prune.STOP: "Removed guests are shut down",
-    Prune.DESTROY: "Removed guests are shut down, and later destroyed with their data",
-}
 
 
 def preview_markdown(preview: Preview) -> str:
@@ -91,7 +87,7 @@ def removal_texts(found: Comparison | None) -> Iterator[tuple[str, str]]:
     for one in found.removed[:ROWS_MAX]:
         count = counted(one.guests, "guest")
         what = f"from {one.left + one.guests} to {one.left}" if one.left else f"with {count}"
-        text = f"{one.service}, {what}. {_FATES[one.prune]} (policy.prune)."
+        text = f"{one.service}, {what}. {PRUNE_FATES[one.prune]} (policy.prune)."
         yield "Fewer replicas" if one.left else "Removed service", text
     if more := found.removed[ROWS_MAX:]:
         yield "More removals", f"{names_text([one.service for one in more])}."
@@ -126,9 +122,15 @@ def _plan(preview: Preview, plan: Plan) -> list[str]:
     if waiting := [one for one in planned if one.id in found.earlier_actions]:
         earlier += [*_table(waiting, preview), ""]
     if own:
-        harmless = "This commit interrupts no guest." if earlier else "No guest is interrupted."
-        harmless = "The other changes interrupt no guest." if lines else f"**{harmless}**"
+        # A key can interrupt guests later, as updates do.
+        end = " now." if any(change.effect for change in preview.changed_keys) else "."
+        harmless = "This commit interrupts no guest" if earlier else "No guest is interrupted"
+        harmless = (
+            f"The other changes interrupt no guest{end}" if lines else f"**{harmless}{end}**"
+        )
         lines += [*(_summary(_worst(own)) or [harmless]), "", *_table(own, preview), ""]
+    keys = key_markdown(preview.changed_keys)
+    lines += keys
     lines += outcome_markdown(beyond_plan(preview.outcomes))
     for warning in once_each(found.warnings)[:HOLDS_MAX]:
         text = short(f"{warning.text.rstrip('.')}. {warning.hint}", REASON_LENGTH_MAX)
@@ -138,7 +140,7 @@ def _plan(preview: Preview, plan: Plan) -> list[str]:
         lines += ["#### Earlier changes, not from this commit", "", *earlier]
     if not lines:
         return ["Nothing changes."]
-    room = DETAILS_LENGTH_MAX - len("".join(earlier))
+    room = DETAILS_LENGTH_MAX - len("".join((*earlier, *keys)).encode())
     details = plan_lines(plan, preview.later, preview.outcomes, preview.expected_fuses)
     return [*lines, *folded("All changes", plain(details)[: max(room, 0)])]
 

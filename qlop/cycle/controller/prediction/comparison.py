@@ -17,9 +17,9 @@ from qlop.model.ids import ActionId, ReplicaId, ServiceName
 from qlop.model.messages.finding import Finding
 from qlop.model.messages.text import names_text
 from qlop.model.plan.plan import Plan, PlanInput, Planned
-from qlop.model.plan.preview import Comparison, Preview, Removal
+from qlop.model.plan.preview import Comparison, Preview, Removal, refuses
 from qlop.model.reading import Absent, Known, Reading, Unknown
-from qlop.model.verdict import held_in
+from qlop.model.verdict import Held, SubjectVerdict, held_in
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.reverts import kept_values
 
@@ -118,10 +118,21 @@ def _earlier(
         earlier_holds=frozenset(
             one.subject
             for one in plan.all_verdicts
-            if (held := held_in(one.verdict)) and held == holds.get(one.subject)
-            if edited.isdisjoint(one.subject.split("/"))
+            if _is_earlier(one, holds.get(one.subject), edited)
         ),
     )
+
+
+def _is_earlier(verdict: SubjectVerdict, old: Held | None, edited: set[str]) -> bool:
+    """Return whether a subject is held without the commit too. ``old`` is that hold."""
+    held = held_in(verdict.verdict)
+    if held is None or old is None:
+        return False
+    is_edited = not edited.isdisjoint(verdict.subject.split("/"))
+    if not (refuses(held) and refuses(old)):
+        return held == old and not is_edited
+    # An edit need not cause a refusal. And other guests change a message, as with free memory.
+    return held.reason is old.reason and (held.message == old.message or not is_edited)
 
 
 def _kept_values(inputs: PlanInput) -> Iterator[Finding]:

@@ -16,6 +16,7 @@ from qlop.cycle.controller.input_builder import BackgroundWork, InputBuilder
 from qlop.cycle.controller.manifests.active import ManifestSource
 from qlop.cycle.controller.order_watch import OrderWatch
 from qlop.cycle.controller.prediction import (
+    changed_keys,
     clone_wait,
     foresight,
     manifest_warnings,
@@ -209,7 +210,11 @@ def with_future(
     earlier = base if base is not None and all_guests.differ(base, inputs.desired) else None
     changes = all_guests.changed_keys(inputs, plan, earlier, later, with_lacking=base is None)
     if earlier is not None:
-        preview = replace(preview, standing=standing_warnings.find(preview, inputs, earlier, seen))
+        preview = replace(
+            preview,
+            standing=standing_warnings.find(preview, inputs, earlier, seen),
+            changed_keys=changed_keys.find(earlier, inputs, plan),
+        )
     return replace(
         preview,
         outcomes=all_guests.predicted(changes, plan),

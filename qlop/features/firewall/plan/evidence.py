@@ -9,6 +9,7 @@ from qlop.model.desired.state import DesiredGuest, DesiredService, route_to
 from qlop.model.features.firewall import (
     INTERNET,
     Access,
+    AccessMode,
     AccessProbed,
     AccessStatus,
     ServiceFirewall,
@@ -17,6 +18,8 @@ from qlop.model.features.firewall import (
 )
 from qlop.model.formats.stored_text import stored_text
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.plan import PlanInput
+from qlop.model.reading import Known
 from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import Converged, Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
@@ -61,6 +64,23 @@ def switched_off(
             if all(slot in declared for slot, _ in off)
             else "Write `firewall: true` for each interface in `networks` of the service.",
         )
+
+
+def final_access_text(service: DesiredService, inputs: PlanInput) -> str:
+    """Return what the firewall of a service does in the end. Its first action may only report."""
+    if service.access is None:
+        return "No rules of qlop limit the connections."
+    text = "The final mode is report: other connections are only logged."
+    if service.access.mode is AccessMode.ENFORCE:
+        text = "The final mode is enforce: other connections are dropped."
+    reading = inputs.observed.firewalls.get(service.name)
+    if reading is None or not isinstance(reading.found, Known):
+        return f"{text} It is unknown whether the firewall of the cluster is on."
+    firewall, observed = reading.found.value, inputs.observed.guests
+    guests = [observed[vmid] for vmid in firewall.guests if vmid in observed]
+    if levels := [level for level, _ in switched_off(firewall, guests)]:
+        return f"{text} {' '.join(levels)} The rules have no effect until it is on."
+    return text
 
 
 def status_of(
