@@ -69,9 +69,11 @@ def _knows_zone(socket: Path) -> bool:
 def _plan(socket: Path, directory: Path | None, config: Path | None) -> int | None:
     from qlop.sources import tree_process
 
-    if directory is None and setting_text.find("git.url", config, {}) is None:
-        directory = Path(setting_text.find("desired_state", config, {}) or paths.DESIRED_STATE)
-    with tree_process.loading(directory) if directory else nullcontext() as load:
+    read = tree_process.as_commit
+    if setting_text.find("git.url", config, {}) is None:
+        own = setting_text.find("desired_state", config, {}) or paths.DESIRED_STATE
+        directory, read = directory or Path(own), tree_process.as_folder
+    with tree_process.loading(directory, read=read) if directory else nullcontext() as load:
         from qlop.cli import daemon_plan, outdated_clone  # While the other process reads.
 
         tree = load and load()

@@ -75,8 +75,9 @@ async def run(
     is_too_large: Callable[[], bool] = lambda: False,
     sent: bytes | None = None,
     connections: Sequence[int] = (),
+    returns_errors: bool = False,
 ) -> str:
-    """Return the output of git. End git and all its children if this takes too long.
+    """Return the output of git, or its messages. End git and all its children if this takes too long.
 
     Git keeps the file descriptor ``lock`` open. So the lock is held until git has really ended,
     even if this process is killed before.
@@ -116,7 +117,7 @@ async def run(
         raise GitError(
             reason_in(errors, process.returncode), output=errors.decode("utf-8", "replace")
         )
-    return output.decode("utf-8", "replace")
+    return (errors if returns_errors else output).decode("utf-8", "replace")
 
 
 async def _end(

@@ -13,7 +13,7 @@ from urllib.parse import quote, urlsplit
 
 from qlop.adapters.settings.git import GitSettings
 from qlop.adapters.system import atomic_file, progress
-from qlop.sources import git_command
+from qlop.sources import git_command, git_hints
 from qlop.sources.git_command import GitError
 
 FETCH_S: Final = 300.0
@@ -25,23 +25,17 @@ BYTES_MAX: Final = 1024**3
 
 FETCHED: Final = "refs/qlop/fetched"
 """The newest commit on the server. It was not checked yet."""
-_HINTS: Final = {
-    "Host key verification failed": "Add the host key of the server to git.known_hosts:"
-    " `ssh-keyscan HOST`, and compare it with the one on the server",
-    "Permission denied": "Add the public key of git.key_file to the repository as a deploy key."
-    " Let only qlop's user read the private key",
-    "could not read Username": "Set git.token_file: the server requires a token",
-    "Authentication failed": "Check git.token_file and git.user: the server refuses the token",
-    "certificate": "Set git.ca_file to the CA certificate of the server, and check the clock of"
-    " this machine",
-    "returned error: 301": "The repository has moved. Write its new address into git.url",
-    "No space left": "Free space on the disk of qlop",
-    "Could not resolve host": "Check the name in git.url, and the DNS server",
-    "not found": "Check git.url, and whether the token or key may read the repository",
-    "does not appear to be a git repository": "Check git.url, and whether qlop may read it",
-    "couldn't find remote ref": "Check git.branch or git.tag, or restore it on the server",
-}
-"""What a person can do about messages of git, ssh and curl."""
+# A server with a shallow history is refused without --update-shallow.
+_FETCH: Final = (
+    "fetch",
+    "--quiet",
+    "--no-tags",
+    "--no-recurse-submodules",
+    "--update-shallow",
+    "--force",
+)
+_FORMATS: Final = {40: "sha1", 64: "sha256"}
+"""Git's object formats, by the length of the id of a commit."""
 
 
 class GitCopy:
@@ -92,11 +86,21 @@ class GitCopy:
             return
         former = (self.directory.parent / place / self.repository.name).absolute()
         patterns = (f"+{ref}*:{ref}*" for ref in refs)  # With a pattern, a ref may be missing.
-        fetch = ("fetch", "--quiet", "--no-tags", "--prune", "--", str(former), *patterns)
+        fetch = (*_FETCH, "--prune", "--", str(former), *patterns)
         with contextlib.suppress(GitError):  # That copy may be deleted or damaged.
+            needed = await self._format_of(former)
             await self._clean_up()
+            if needed != await self._format_of(self.repository):
+                await self.start_again(needed)
             await self.local("-c", "protocol.file.allow=always", *fetch)
             self.note_in_use()
+
+    def accepted(self) -> str:
+        """Return the last accepted commit, empty if none. It is known even if the copy is lost."""
+        try:
+            return (self.directory / "accepted").read_text("ascii", "replace").strip()
+        except FileNotFoundError:
+            return ""
 
     def _last_used(self) -> tuple[str, str]:
         try:
@@ -105,15 +109,21 @@ class GitCopy:
             return "", ""
         return place if place.isalnum() else "", path
 
-    async def push(self, refspec: str, *options: str, connection: int | None = None) -> None:
-        """Push one ref to the URL, or through an open ``connection`` to ``git receive-pack``."""
+    async def push(self, refspec: str, *options: str, connection: int | None = None) -> str:
+        """Push one ref to the URL, or through an open ``connection`` to ``git receive-pack``.
+
+        Return the messages of the server.
+        """
         push = ("push", "--quiet", *options, "--")
         if connection is not None:
             arguments = ("-c", "protocol.fd.allow=always", *push, f"fd::{connection}", refspec)
-            await self._run(arguments, FETCH_S, connections=(connection,))
-            return
+            return await self._run(
+                arguments, FETCH_S, connections=(connection,), returns_errors=True
+            )
         with self._credentials():
-            await self._run((*push, self.settings.url, refspec), FETCH_S)
+            return await self._run(
+                (*push, self.settings.url, refspec), FETCH_S, returns_errors=True
+            )
 
     async def fetch_or_repair(self, refspec: str) -> None:
         """Fetch, and replace the copy if it is damaged."""
@@ -122,17 +132,40 @@ class GitCopy:
         except GitError:
             if not await self._is_damaged():
                 raise
-            await self._replace_copy(refspec)
+            await self._replace_copy(refspec, self._allowed_formats(), FETCH_S)
 
     async def fetch(self, refspec: str, deadline_s: float = FETCH_S) -> None:
-        """Fetch one ref.
+        """Fetch one ref, or all that match a pattern. The copy gets the server's object format.
 
         Raises:
             GitError: with a hint what to do.
         """
+        try:
+            await self._fetch(refspec, deadline_s)
+        except GitError as error:
+            if not git_hints.is_other_format(error):
+                raise
+            own = await self._format_of(self.repository)
+            others = [name for name in self._allowed_formats() if name != own]
+            if not others:
+                raise
+            await self._replace_copy(refspec, others, deadline_s)
+
+    async def _format_of(self, repository: Path) -> str:
+        shown = await self.local("--git-dir", str(repository), "rev-parse", "--show-object-format")
+        return shown.strip()
+
+    def _allowed_formats(self) -> list[str]:
+        """Return the object formats. A server may not end a signed history by changing its own."""
+        if self.settings.signers is not None and len(self.accepted()) in _FORMATS:
+            return [_FORMATS[len(self.accepted())]]
+        return [*_FORMATS.values()]
+
+    async def _fetch(self, refspec: str, deadline_s: float) -> None:
         await self._clean_up()
-        options = ("--no-tags", "--no-recurse-submodules", "--no-write-fetch-head", "--force")
-        arguments = ("fetch", "--quiet", *options, "--", self.settings.url, refspec)
+        is_pattern = "*" in refspec
+        prune = ("--prune",) if is_pattern else ()
+        arguments = (*_FETCH, *prune, "--", self.settings.url, refspec)
         try:
             with self._credentials():
                 await self._run(
@@ -141,9 +174,12 @@ class GitCopy:
         except GitError as error:
             if error.code == git_command.TOO_LARGE:
                 await self._discard_fetched()
-            text = str(error)
-            hint = next((hint for part, hint in _HINTS.items() if part in text), error.hint)
-            raise GitError(text, hint, code=error.code, output=error.output) from error
+            hint = git_hints.hint_for(error, self.settings.url, self.directory)
+            raise GitError(str(error), hint, code=error.code, output=error.output) from error
+        # Git can refuse a ref and still exit with 0. It lists each ref that it has delivered.
+        if not is_pattern and not (self.repository / "FETCH_HEAD").stat().st_size:
+            hint = "Check that `git clone` works, and that the server has the whole history"
+            raise GitError("Git has not delivered the commit of the server.", hint)
 
     async def _discard_fetched(self) -> None:
         """Delete all files that were not accepted. Otherwise the copy would stay too large."""
@@ -164,6 +200,7 @@ class GitCopy:
         *,
         sent: bytes | None = None,
         connections: Sequence[int] = (),
+        returns_errors: bool = False,
     ) -> str:
         environment = git_command.isolated(self.directory / "config")
         environment |= ssh_variables(self.settings)
@@ -176,6 +213,7 @@ class GitCopy:
             is_too_large=is_too_large,
             sent=sent,
             connections=connections,
+            returns_errors=returns_errors,
         )
 
     async def _is_damaged(self) -> bool:
@@ -186,20 +224,32 @@ class GitCopy:
             return True
         return False
 
-    async def _replace_copy(self, refspec: str) -> None:
-        """Fetch into a new copy. If this fails, the damaged one stays: it may still be readable."""
+    async def _replace_copy(self, refspec: str, formats: list[str], deadline_s: float) -> None:
+        """Fetch into a new copy. If this fails, the former one stays: it may still be readable."""
         damaged = self.repository.with_name("damaged.git")
         shutil.rmtree(damaged, ignore_errors=True)
         if self.repository.exists():
             self.repository.rename(damaged)
         try:
-            await self.fetch(refspec)
+            await self._fetch_all_again(refspec, formats, deadline_s)
         except GitError:
             if damaged.exists():
                 shutil.rmtree(self.repository, ignore_errors=True)
                 damaged.rename(self.repository)
             raise
         shutil.rmtree(damaged, ignore_errors=True)
+
+    async def _fetch_all_again(self, refspec: str, formats: list[str], deadline_s: float) -> None:
+        """Try each object format. A server names its own only in some versions of the protocol."""
+        for name in formats:
+            await self.start_again(name)
+            try:
+                await self._fetch(refspec, deadline_s)
+            except GitError as error:
+                if name == formats[-1] or not git_hints.is_other_format(error):
+                    raise
+            else:
+                return
 
     async def _clean_up(self) -> None:
         """Delete the files of a killed fetch. Create the local copy if it is missing."""
@@ -209,10 +259,12 @@ class GitCopy:
         if not (self.repository / "HEAD").exists():
             await self.start_again()
 
-    async def start_again(self) -> None:
+    async def start_again(self, object_format: str = "sha1") -> None:
         """Delete the local copy and create an empty one."""
         shutil.rmtree(self.repository, ignore_errors=True)
-        await self.local("init", "--quiet", "--bare", "--template=")
+        await self.local(
+            "init", "--quiet", "--bare", "--template=", f"--object-format={object_format}"
+        )
 
     @contextlib.contextmanager
     def prepared(self) -> Iterator[bool]:

@@ -101,7 +101,8 @@ class GitMirror:
             with contextlib.suppress(GitError):
                 await self._copy.fetch("+refs/heads/*:refs/heads/*", ASK_S)
             found = await self._commit(revision)
-            if found is None:
+            # Only an id is still true here. A name may be that of an earlier fetch.
+            if found is None or not found.startswith(revision.lower()):
                 message = f"{revision} can't be fetched: {error}"
                 raise GitError(message, error.hint, code=error.code) from error
         if found is None:
@@ -134,7 +135,7 @@ class GitMirror:
         """Fetch the branch or tag, and use its commit if all checks allow it."""
         await self._copy.inherit((NEWEST, ACTIVE))
         found = await self._checked_newest()
-        if allowed is not None and found.commit not in {*allowed, self._accepted()}:
+        if allowed is not None and found.commit not in {*allowed, self._copy.accepted()}:
             commit = await self._newest_of(allowed, found)
             found = replace(found, commit=commit, waiting=found.commit)
         if found.commit:
@@ -146,7 +147,7 @@ class GitMirror:
 
         A cluster never goes back to an older commit because a newer one has to wait.
         """
-        before = self._accepted()
+        before = self._copy.accepted()
         listed = await self._copy.local(
             "rev-list", "--topo-order", "--max-count=5000", newest.commit
         )
@@ -158,14 +159,14 @@ class GitMirror:
         return commit
 
     async def _accept(self, commit: str) -> None:
-        if not commit == self._accepted() == await self._commit(NEWEST):
+        if not commit == self._copy.accepted() == await self._commit(NEWEST):
             await self._copy.local("update-ref", NEWEST, commit)
             self._copy.write("accepted", commit)
         self._copy.note_in_use()
 
     async def _checked_newest(self) -> Fetched:
         """Fetch the branch or tag, and check its signature and history."""
-        before = self._accepted()
+        before = self._copy.accepted()
         await self._copy.fetch_or_repair(f"+{self.settings.ref}:{FETCHED}")
         commit = await self._commit(FETCHED)
         if commit is None:
@@ -184,13 +185,6 @@ class GitMirror:
                 code="git-rewritten",
             )
         return Fetched(commit=commit, rewritten=rewritten)
-
-    def _accepted(self) -> str:
-        """Return the last accepted commit, empty if none. It is known even if the copy is lost."""
-        try:
-            return (self._copy.directory / "accepted").read_text("ascii", "replace").strip()
-        except FileNotFoundError:
-            return ""
 
     async def _check_signature(self, commit: str) -> None:
         """Raise an error if the commit has no valid signature. For a signed tag, check the tag."""

@@ -3,30 +3,28 @@
 Nobody can edit these files by mistake, and half a checkout does not exist.
 """
 
+import errno
+import os
 import posixpath
 import tempfile
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import field, replace
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 from typing import Final
 
 from qlop.model.desired.commit import BEHIND, QLOP_ADDRESS, Commit
-from qlop.model.desired.manifest_files import (
-    MAX_FILE_BYTES,
-    MAX_FILES,
-    SourceFile,
-    SourceTree,
-    has_yaml_ending,
-)
+from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.messages.finding import Finding
 from qlop.model.messages.text import sentence
 from qlop.model.reading import Unknown
 from qlop.model.status.fleet_report import NOT_FETCHED
 from qlop.model.units import counted
 from qlop.model.value_class import value_class
-from qlop.sources import files, git_command, lookalikes
+from qlop.sources import files, git_command, tree_walk
 from qlop.sources.git_command import GitError
+from qlop.sources.tree_walk import Entry, Kind, Store
 
 READ_S: Final = 60.0
 NEWEST: Final = "refs/qlop/newest"
@@ -38,7 +36,9 @@ TEXT_MAX: Final = 200
 """Characters that are kept of the author and of the subject of a commit."""
 _LAST_SECOND: Final = 2**36
 
-_LINK, _SUBMODULE = "120000", "160000"
+TARGET_BYTES_MAX: Final = 4096
+"""Linux has no symlink with a longer text."""
+_KINDS: Final = {"120000": Kind.LINK, "160000": Kind.SUBMODULE}
 _UPDATE: Final = "To see the impact of a merge, update the branch first."
 
 
@@ -60,15 +60,6 @@ class GitSource:
     def name(self) -> str:
         """Return the place of the manifests, for messages."""
         return f"the directory {self.path} of the repository" if self.path else "the repository"
-
-
-@dataclass(frozen=True, slots=True)
-class _Entry:
-    """A file in a commit."""
-
-    mode: str
-    blob: str
-    size: int
 
 
 def load(source: GitSource) -> SourceTree:
@@ -122,7 +113,8 @@ def _writing_to(source: GitSource, objects: str) -> GitSource:
 
 def _lacking(source: GitSource, base: str, commit: Commit) -> set[bytes]:
     """Return the files that newer commits change, and that still differ. A squash has none."""
-    paths = [source.path] if source.path and not files.includes_shared(_root(source)) else []
+    is_alone = len(tree_walk.folders_of(_root(source))) == 1
+    paths = [source.path] if source.path and is_alone else []
     newer = _git(source, "rev-list", "--ignore-missing", base, f"^{commit.id}")
     if not newer:  # Also if HEAD is unborn.
         return set()
@@ -132,8 +124,12 @@ def _lacking(source: GitSource, base: str, commit: Commit) -> set[bytes]:
     return {*changed.split(b"\0")} & {*differing.split(b"\0")} - {b""}
 
 
-def _root(source: GitSource) -> Path:
-    return source.repository.resolve() if source.is_of_user else Path(source.path)
+def _root(source: GitSource) -> str:
+    """Return the directory of the manifests, as a path from the top of the repository."""
+    path = source.path
+    if path.startswith("./"):
+        path = os.fsdecode(_git(source, "rev-parse", "--show-prefix")).removesuffix("\n") + path
+    return posixpath.normpath(path)
 
 
 def refused(source: GitSource, error: GitError) -> SourceTree:
@@ -175,97 +171,61 @@ def parse_commit(commit: str, shown: bytes) -> Commit:
 
 
 def _load(source: GitSource, commit: Commit, tree: str) -> SourceTree:
-    name = f"{source.name} at commit {commit.short_id}"
+    name, root = f"{source.name} at commit {commit.short_id}", _root(source)
+    entries = _entries(source, tree, *tree_walk.folders_of(root))
+    if any(entry.kind is Kind.LINK for entry in entries):  # It may lead anywhere.
+        entries = _entries(source, tree)
+
+    def read(wanted: Sequence[Entry]) -> dict[Entry, bytes | OSError]:
+        contents = _contents(source, [*{entry.version for entry in wanted}])
+        return {entry: contents[entry.version] for entry in wanted}
+
     try:
-        listed = _git(source, "ls-tree", "--full-tree", "-r", "-z", "-l", f"{tree}:{source.path}")
-    except GitError:
+        return files.read(store_of(name, root, entries, read))
+    except FileNotFoundError:
         message = f"Commit {commit.short_id} has no directory {source.path}"
         hint = "correct the setting git.path, or restore the directory"
         return files.refused(name, "manifests-missing", message, hint)
-    entries = _entries(listed)
-    if any(map(files.is_read, entries)):
-        entries = {**entries, **_shared(source, tree)}
-    problems = [*_links(source, entries)]
-    manifests = {
-        path: entry
-        for path, entry in entries.items()
-        if files.is_read(path) and entry.mode not in {_LINK, _SUBMODULE}
-    }
-    if len(manifests) > MAX_FILES:
-        return files.refused(name, "manifests-too-many", f"{name} has more than {MAX_FILES} files")
-    warnings = _lookalikes(source, entries)
-    if not manifests and not problems:
-        hint = "to create manifests from your guests: `qlop import --all`"
-        message = f"no manifests in {name}, so nothing is changed"
-        none = files.refused(name, "manifests-none", message, hint)
-        return replace(none, findings=none.findings + warnings)
-    read = [entry for entry in manifests.values() if 0 < entry.size <= MAX_FILE_BYTES]
-    if sum(entry.size for entry in read) > files.TOTAL_BYTES_MAX:
-        message = f"the manifests in {name} are larger than 32 MiB"
-        return files.refused(name, "manifests-too-large", message)
-    contents = _contents(source, [*{entry.blob for entry in read}])
-    found = []
-    for path, entry in manifests.items():
-        if entry.size == 0 and not files.may_be_empty(path):
-            hint = "delete the file"
-            problems.append(files.file_error(path, "manifest-empty", f"{path} is empty", hint))
-            continue
-        content = contents.get(entry.blob, b"")
-        found.append(SourceFile(path=path, content=content, size_bytes=entry.size))
-    return SourceTree(root=name, files=files.merged(found), findings=(*problems, *warnings))
 
 
-def _lookalikes(source: GitSource, entries: Mapping[str, _Entry]) -> tuple[Finding, ...]:
-    sizes = {path: entry.size for path, entry in entries.items() if not files.is_read(path)}
-    blobs = {path: entries[path].blob for path in lookalikes.to_look_into(sizes)}
-    contents = _contents(source, [*{*blobs.values()}])
-    return tuple(lookalikes.warnings(sizes, {path: contents[blobs[path]] for path in blobs}))
+def store_of(name: str, root: str, entries: Iterable[Entry], read: tree_walk.Reader) -> Store:
+    """Return a repository with these files. Its places are paths from its top."""
+    known = {entry.place: entry for entry in entries}
+    names: dict[str, set[str]] = {".": set()}
+    for place in [*known]:
+        while place != ".":
+            folder, _, last = place.rpartition("/")
+            place = folder or "."  # noqa: PLW2901 - it goes up to the top
+            names.setdefault(place, set()).add(last)
+    for folder in names:
+        if folder not in known or known[folder].kind is not Kind.LINK:
+            known[folder] = Entry(folder, Kind.FOLDER)
+    known |= {place: Entry(place, Kind.BEYOND) for place in ("..", "/")}
+    return Store(name, root, partial(_at, names), partial(_at, known), read)
 
 
-def _shared(source: GitSource, tree: str) -> Mapping[str, _Entry]:
-    """Return the files that many clusters share, with paths from the directory of this cluster."""
-    root = _root(source)
-    if not files.includes_shared(root):
-        return {}
-    parent = f"{tree}:{'../' if source.is_of_user else root.parent}"
-    name = posixpath.basename(files.SHARED)
-    listed = _git(source, "ls-tree", "--full-tree", "-r", "-z", "-l", parent, name)
-    return {f"../{path}": entry for path, entry in _entries(listed).items()}
+def _at[Value](places: Mapping[str, Value], place: str) -> Value:
+    if place not in places:
+        raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT))
+    return places[place]
 
 
-def _entries(listed: bytes) -> Mapping[str, _Entry]:
-    """Return all files in the output of ``git ls-tree``, except for hidden ones."""
-    found = {}
-    for row in listed.split(b"\0")[:-1]:
-        about, _, name = row.partition(b"\t")
-        mode, _, blob, size = about.decode("ascii").split()
-        path = name.decode("utf-8", "surrogateescape")
-        if not any(map(files.is_hidden, path.split("/"))):
-            found[path] = _Entry(mode, blob, int(size) if size.isdigit() else 0)
-    return found
-
-
-def _links(source: GitSource, entries: Mapping[str, _Entry]) -> Iterator[Finding]:
-    """Yield an error for each symlink or submodule that may lead to more manifests.
-
-    If it were ignored, its services would seem to be removed.
-    """
-    links = {path: entry for path, entry in entries.items() if entry.mode == _LINK}
-    targets = _contents(source, [*{entry.blob for entry in links.values()}])
-    for path, entry in links.items():
-        target = posixpath.join(
-            posixpath.dirname(path), targets[entry.blob].decode(errors="replace")
-        )
-        is_other_file = posixpath.normpath(target) in entries and not has_yaml_ending(target)
-        if files.is_read(path) or not is_other_file:
-            message = f"{path} is a symlink, and qlop does not follow symlinks in git"
-            hint = "replace the symlink by the file or directory itself"
-            yield files.file_error(path, "manifest-link", message, hint)
-    for path, entry in entries.items():
-        if entry.mode == _SUBMODULE:
-            message = f"{path} is a submodule, and qlop does not read submodules"
-            hint = "move its manifests into this repository"
-            yield files.file_error(path, "manifest-submodule", message, hint)
+def _entries(source: GitSource, tree: str, *folders: str) -> list[Entry]:
+    """Return the files of a commit in these folders, by default all."""
+    options = ("--full-tree", "-r", "-z", "-l")
+    listed = _git(source, "--literal-pathspecs", "ls-tree", *options, tree, "--", *folders)
+    entries = []
+    for row in os.fsdecode(listed).split("\0")[:-1]:
+        about, _, place = row.partition("\t")
+        mode, _, blob, size = about.split()
+        if {"", ".", ".."}.isdisjoint(place.split("/")):  # Only a forged commit has these names.
+            kind = _KINDS.get(mode, Kind.FILE)
+            entries.append(Entry(place, kind, int(size) if size.isdigit() else 0, blob))
+    links = {e.version for e in entries if e.kind is Kind.LINK and e.size <= TARGET_BYTES_MAX}
+    targets = _contents(source, [*links])
+    return [
+        entry._replace(target=os.fsdecode(targets.get(entry.version, b""))) for entry in entries
+    ]
 
 
 def _contents(source: GitSource, blobs: Sequence[str]) -> Mapping[str, bytes]:

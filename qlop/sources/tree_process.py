@@ -27,29 +27,45 @@ END_S: Final = 2.0
 HANGS: Final = "manifests-hang"
 """The code of the error after the time limit."""
 
+type Read = Callable[[Path], SourceTree]
 
-def load(root: Path, deadline_s: float = DEADLINE_S) -> SourceTree:
-    """Return the same as ``files.load``, or an error after the time limit."""
-    with loading(root, deadline_s) as wait:
+
+def as_folder(root: Path) -> SourceTree:
+    """Return the manifests as a daemon reads them that has this directory in its settings."""
+    return files.load(root)
+
+
+def as_commit(root: Path) -> SourceTree:
+    """Return the manifests of a clone as a daemon reads them that follows git."""
+    from qlop.sources import work_tree  # noqa: PLC0415 - only the reading process needs it
+
+    return work_tree.load(root)
+
+
+def load(root: Path, deadline_s: float = DEADLINE_S, read: Read = as_folder) -> SourceTree:
+    """Return the same as ``read``, or an error after the time limit."""
+    with loading(root, deadline_s, read) as wait:
         return wait()
 
 
 @contextlib.contextmanager
-def loading(root: Path, deadline_s: float = DEADLINE_S) -> Iterator[Callable[[], SourceTree]]:
+def loading(
+    root: Path, deadline_s: float = DEADLINE_S, read: Read = as_folder
+) -> Iterator[Callable[[], SourceTree]]:
     """Begin to read, and yield a function that waits for the result of ``load``."""
-    with started(root) as stream:
+    with started(root, read) as stream:
         yield lambda: result(root, stream, deadline_s, wait_s=deadline_s)
 
 
 @contextlib.contextmanager
-def started(root: Path) -> Iterator[BinaryIO]:
+def started(root: Path, read: Read = as_folder) -> Iterator[BinaryIO]:
     """Yield a stream that becomes readable when the process has read the manifests."""
     ours, theirs = os.pipe()
     # A new Python would take longer than the read. The copy needs no lock of another thread.
     with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
         pid = os.fork()
     if pid == 0:
-        _read(root, theirs)
+        _read(root, read, theirs)
     os.close(theirs)
     with os.fdopen(ours, "rb") as stream:
         try:
@@ -74,7 +90,7 @@ def _is_readable(stream: BinaryIO, wait_s: float) -> bool:
     return bool(waiting.poll(wait_s * 1000))
 
 
-def _read(root: Path, pipe: int) -> NoReturn:
+def _read(root: Path, read: Read, pipe: int) -> NoReturn:
     """Write the manifests to ``pipe``. If this hangs, it holds no lock or output of the command."""
     try:
         signal.signal(
@@ -84,7 +100,7 @@ def _read(root: Path, pipe: int) -> NoReturn:
         os.dup2(pipe, 1)
         os.closerange(3, os.sysconf("SC_OPEN_MAX"))
         with os.fdopen(1, "wb", closefd=False) as stream:
-            stream.write(pickle.dumps(files.load(root)))
+            stream.write(pickle.dumps(read(root)))
     except Exception as error:  # noqa: BLE001 - it is a bug, and is shown
         sys.excepthook(type(error), error, error.__traceback__)
     finally:

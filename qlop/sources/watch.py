@@ -7,7 +7,7 @@ from pathlib import Path
 
 from watchfiles import Change, awatch
 
-from qlop.sources import files
+from qlop.sources import tree_walk
 
 QUIET_MS = 20
 """Changes are reported when nothing was written for this time."""
@@ -69,7 +69,7 @@ class _Filter:
     def __call__(self, change: Change, path: str) -> bool:
         """Return whether a change of ``path`` may change the result of ``files.load``."""
         del change
-        return not any(files.is_hidden(part) for part in Path(path).parts[self._depth :])
+        return not any(tree_walk.is_hidden(part) for part in Path(path).parts[self._depth :])
 
 
 def _identity(root: Path) -> _Identity:

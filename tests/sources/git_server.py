@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import shutil
 import ssl
 import subprocess
 import threading
@@ -53,14 +54,24 @@ class Clone:
         self.git("push", "--quiet", "--force", "origin", "HEAD")
         return self.git("rev-parse", "HEAD")
 
+    def make_server_shallow(self) -> None:
+        """Replace the server by one that has only the newest of some more commits."""
+        for subject in ("Lost", "Kept"):
+            self.git("commit", "--quiet", "--allow-empty", "-m", subject)
+        shutil.rmtree(self.origin)
+        self.git(
+            "clone", "--quiet", "--bare", "--depth=1", self.directory.as_uri(), str(self.origin)
+        )
 
-def clone(directory: Path) -> Clone:
+
+def clone(directory: Path, object_format: str = "sha1") -> Clone:
     """Create an empty repository with the branch ``main``, and a clone of it."""
     origin, own = directory / "origin.git", directory / "clone"
     found = Clone(own, origin)
     own.mkdir(parents=True)
-    found.git("init", "--quiet", "--initial-branch=main")
-    found.git("init", "--quiet", "--bare", "--initial-branch=main", str(origin))
+    options = ("--quiet", "--initial-branch=main", f"--object-format={object_format}")
+    found.git("init", *options)
+    found.git("init", *options, "--bare", str(origin))
     found.git("remote", "add", "origin", str(origin))
     return found
 
@@ -91,6 +102,12 @@ def https(root: Path, certificate: Certificate) -> Iterator[str]:
                 self.end_headers()
                 return
             path, _, query = self.path.partition("?")
+            if ".git/" not in path:  # As GitLab does.
+                self.send_response(301)
+                self.send_header("Location", self.path.replace("/info/", ".git/info/"))
+                self.send_header("Content-Length", "0")
+                self.end_headers()
+                return
             output = subprocess.run(
                 ["git", "http-backend"],
                 input=body, check=True, capture_output=True,

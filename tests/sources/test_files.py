@@ -2,15 +2,13 @@
 
 import errno
 import os
-from contextlib import nullcontext
 from pathlib import Path
-from types import SimpleNamespace
 
 import pytest
 
 from qlop.model.desired.manifest_files import MAX_FILE_BYTES, SourceFile, SourceTree
 from qlop.model.messages.finding import Severity
-from qlop.sources import files
+from qlop.sources import files, tree_walk
 
 
 def create(root: Path, *paths: str) -> None:
@@ -89,7 +87,7 @@ def test_symlink_to_another_directory_is_an_error_and_not_read(tmp_path: Path) -
 def test_directory_with_too_many_files_of_any_kind_is_an_error(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(files, "ENTRIES_MAX", 2)
+    monkeypatch.setattr(tree_walk, "ENTRIES_MAX", 2)
     create(tmp_path, "a.yaml", "b.txt", "c/d.txt")
 
     assert codes(files.load(tmp_path)) == ["manifests-too-many"]
@@ -125,14 +123,14 @@ def test_broken_symlink_is_an_error_because_it_may_be_a_directory(tmp_path: Path
 def test_unreachable_directory_is_an_error(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, number: int, code: str
 ) -> None:
-    def fail() -> None:
-        raise OSError(number, os.strerror(number))
+    def lstat(path: str) -> os.stat_result:
+        if path.endswith("/wards"):
+            raise OSError(number, os.strerror(number))
+        return os.stat(path, follow_symlinks=False)  # noqa: PTH116
 
-    create(tmp_path, "a.yaml")
-    wards = SimpleNamespace(name="wards", stat=fail)
-    listing = nullcontext([*os.scandir(tmp_path), wards])
+    create(tmp_path, "a.yaml", "wards/b.yaml")
     with monkeypatch.context() as patch:
-        patch.setattr(os, "scandir", lambda _: listing)
+        patch.setattr(os, "lstat", lstat)
 
         assert codes(files.load(tmp_path)) == [code]
 

@@ -85,7 +85,7 @@ def test_commit_is_fetched_over_ssh_only_from_the_known_server(
 
         error = refusal(mirror)
     assert "Host key verification failed" in str(error)
-    assert "git.known_hosts" in error.hint
+    assert f"git.known_hosts: `ssh-keyscan -p {running.port} 127.0.0.1`" in error.hint
 
 
 def test_commit_is_fetched_over_https_with_a_token(
@@ -107,6 +107,10 @@ def test_commit_is_fetched_over_https_with_a_token(
         assert "git.token_file" in refusal(missing).hint
         unknown = mirror_of(tmp_path, url, token=TOKEN)
         assert "git.ca_file" in refusal(unknown).hint
+        short = mirror_of(tmp_path, url[: -len(".git")], ca_file=certificate.ca_file, token=TOKEN)
+        with pytest.raises(GitError, match="301") as caught:
+            fetch(short)
+        assert caught.value.hint.startswith("Add .git to git.url.")
 
 
 def test_last_commit_stays_if_the_branch_or_the_repository_disappears(

@@ -51,7 +51,8 @@ def test_entries_that_may_hide_manifests_are_errors(clone: Clone) -> None:
     site.mkdir()
     (site / "README").symlink_to("notes.txt")
     (site / "wards").symlink_to("../wards")
-    (site / "db.yaml").symlink_to("cluster.yaml")
+    clone.push({"wards/a.yaml": "a: 1\n"})
+    (site / "db.yaml").symlink_to("renamed.yaml")
     first = clone.push({"site/cluster.yaml": CLUSTER, "site/notes.txt": "-", "site/e.yaml": ""})
     clone.git("update-index", "--add", "--cacheinfo", f"160000,{first},site/module")
     clone.git("commit", "--quiet", "-m", "Add a submodule")
@@ -59,8 +60,8 @@ def test_entries_that_may_hide_manifests_are_errors(clone: Clone) -> None:
     found = git_tree.load(of(clone, "site")).findings
 
     assert {(one.code, one.origin.file) for one in found if one.origin is not None} == {
-        ("manifest-link", "wards"),
-        ("manifest-link", "db.yaml"),
+        ("manifest-outside", "wards"),
+        ("manifest-unreadable", "db.yaml"),
         ("manifest-empty", "e.yaml"),
         ("manifest-submodule", "module"),
     }

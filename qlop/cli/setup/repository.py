@@ -68,7 +68,7 @@ def _fill(repository: Path, root: Path) -> None:
         if not _has(new, tree):
             raise CommandError(
                 f"In git, qlop would not find the same manifests as in {root}.",
-                "Replace symlinks by files, and let .gitignore hide no manifest.",
+                "Use only relative symlinks and no submodules, and let .gitignore hide no manifest.",
             )
         new.rename(repository)
 
@@ -76,9 +76,14 @@ def _fill(repository: Path, root: Path) -> None:
 def _commit(new: Path, root: Path) -> None:
     environment = git_command.isolated(Path(os.devnull)) | {"GIT_DIR": str(new)}
 
-    def git(*arguments: str) -> None:
-        git_command.read(arguments, environment, deadline_s=git_tree.READ_S)
+    def git(*arguments: str) -> str:
+        output = git_command.read(arguments, environment, deadline_s=git_tree.READ_S)
+        return output.decode(errors="replace").strip()
 
+    object_format = "sha1"  # Every version of git can clone it.
+    if (root / ".git").exists():
+        object_format = git("--git-dir", str(root / ".git"), "rev-parse", "--show-object-format")
+    environment["GIT_DEFAULT_HASH"] = object_format
     # With this mode, the daemon can read what a person pushes with any umask.
     git("init", "--bare", "--shared=0644", f"--initial-branch={_BRANCH}")
     git("config", "--unset", "receive.denyNonFastForwards")  # --shared has set it.

@@ -17,6 +17,7 @@ from qlop.manifest.schema.features.software import Provision
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.yaml.positions import Path
 from qlop.model.desired.manifest_files import (
+    LFS_POINTER,
     MAX_FILE_BYTES,
     PROVISION_FOLDER,
     SourceFile,
@@ -105,7 +106,6 @@ CHECK_EVERY_MIN = timedelta(minutes=10)
 """No other change is made to a guest during a check."""
 
 _AT: Path = ("provision",)
-_LFS_POINTER = b"version https://git-lfs.github.com/spec/"
 
 
 def check_software(
@@ -177,7 +177,7 @@ def _check_sizes(
         if file.size_bytes > MAX_FILE_BYTES:
             message = f"{file.path} is larger than 1 MiB"
             yield origins.error(_AT, "too-large", message, "let the guest download it")
-        elif file.content.startswith(_LFS_POINTER):
+        elif file.content.startswith(LFS_POINTER):
             message = f"{file.path} is a pointer of Git LFS, and qlop does not fetch such files"
             hint = "commit the file without Git LFS, or let the guest download it"
             yield origins.error(_AT, "lfs-pointer", message, hint)

@@ -17,6 +17,9 @@ PROVISION_FOLDER = "provision/"
 MAX_FILE_BYTES = 1024**2
 """Larger files are refused without parsing. People don't write such manifests."""
 
+LFS_POINTER = b"version https://git-lfs.github.com/spec/"
+"""How a file begins in a commit if Git LFS has its content."""
+
 MAX_FILES = 50_000
 """No cluster needs more files. If there are more, the directory is probably a wrong one."""
 

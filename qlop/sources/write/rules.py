@@ -10,7 +10,7 @@ from qlop.model.desired.manifest_files import (
     has_yaml_ending,
 )
 from qlop.model.messages.remedy import command
-from qlop.sources import files
+from qlop.sources import tree_walk
 
 ATTEMPTS: Final = 5
 """How often an edit is made if others write first."""
@@ -29,7 +29,7 @@ def as_bulk(editor: Editor) -> BulkEditor:
 
 def is_shared(file: str) -> bool:
     """Return whether other clusters read this file too."""
-    return file.startswith(f"{files.SHARED}/")
+    return file.startswith(f"{tree_walk.SHARED}/")
 
 
 def check(edit: ManifestEdit) -> None:
@@ -40,7 +40,7 @@ def check(edit: ManifestEdit) -> None:
     if (
         not file.isprintable()
         or "\\" in file
-        or any(not name or files.is_hidden(name) for name in file.split("/"))
+        or any(not name or tree_walk.is_hidden(name) for name in file.split("/"))
         or not has_yaml_ending(file)
         or file.startswith(PROVISION_FOLDER)
     ):

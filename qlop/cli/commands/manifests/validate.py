@@ -17,6 +17,7 @@ from qlop.model.text.line import Span, Tone
 from qlop.model.units import counted
 from qlop.ports import ErrorKind, PortError
 from qlop.reporting.render.finding import finding_document, findings_lines
+from qlop.sources import tree_process
 
 Live = Annotated[
     bool,
@@ -42,7 +43,11 @@ def validate(
     In a clone of the repository, the directory is optional.
     """
     root = options.manifests_of(directory or _in_clone(config, overrides), config, overrides)
-    loaded = asyncio.run(reader_process.read_once(root))
+    if _has_folder(config, overrides):
+        loaded = asyncio.run(reader_process.read_once(root))
+    else:
+        tree = tree_process.load(root, read=tree_process.as_commit)
+        loaded = asyncio.run(reader_process.read_once(tree))
     findings = loaded.findings
     if live and loaded.desired is not None:
         settings = options.settings_of(config, overrides).with_directory(root)
@@ -70,6 +75,15 @@ def validate(
     return code
 
 
+def _has_folder(config: Path | None, overrides: list[str] | None) -> bool:
+    """Return whether the daemon of this machine reads a directory, and no commits."""
+    if options.git_url_of(config, overrides) is not None:
+        return False
+    return (
+        bool(options.path_of("desired_state", config, overrides)) or paths.DESIRED_STATE.exists()
+    )
+
+
 def _in_clone(config: Path | None, overrides: list[str] | None) -> Path | None:
     """Return the manifests in the clone here. None if this machine has a directory for them."""
     here = Path.cwd()
@@ -78,7 +92,7 @@ def _in_clone(config: Path | None, overrides: list[str] | None) -> Path | None:
         return None
     if options.git_url_of(config, overrides) is not None:
         return top / (setting_text.find("git.path", config, options.overrides_of(overrides)) or "")
-    if options.path_of("desired_state", config, overrides) or paths.DESIRED_STATE.exists():
+    if _has_folder(config, overrides):
         return None
     usual = top / paths.DESIRED_STATE.name
     return usual if usual.is_dir() else here

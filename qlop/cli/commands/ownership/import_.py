@@ -457,6 +457,9 @@ def write_files(out: Path, texts: Mapping[Path, str], *, force: bool) -> None:
         CommandError: if a file exists.
         OSError: if a file can't be written.
     """
+    if link := next((out / path for path in texts if (out / path).is_symlink()), None):
+        remedy = "remove it, or use another directory with --out"
+        raise CommandError(f"{link} is a symlink; nothing was written", remedy)
     existing = [path for path in texts if (out / path).exists()]
     if existing and not force:
         listed = ", ".join(map(str, existing[:5])) + (" and more" if len(existing) > 5 else "")

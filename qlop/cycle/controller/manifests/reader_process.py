@@ -6,7 +6,6 @@ import socket
 import subprocess
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
-from pathlib import Path
 
 from qlop.adapters.system import progress, workers
 from qlop.cycle.controller.manifests.active import (
@@ -79,9 +78,9 @@ class _Worker:
         return copy
 
 
-async def read_once(root: Path) -> ActiveManifests:
-    """Return the manifests below ``root``, for a command."""
-    with contextlib.closing(ManifestProcess(root, deadline_s=COMMAND_DEADLINE_S)) as manifests:
+async def read_once(source: Source) -> ActiveManifests:
+    """Return the manifests of a source, for a command."""
+    with contextlib.closing(ManifestProcess(source, deadline_s=COMMAND_DEADLINE_S)) as manifests:
         return await manifests.refresh()
 
 
