@@ -1,0 +1,1 @@
+"""Tests with a real git server that has pull requests."""
