@@ -22,7 +22,6 @@ from qlop.model.history.records import GuestsSeen
 from qlop.model.ids import GuestName, ReplicaId
 from qlop.model.observed.state import ObservedTask
 from qlop.model.observed.task_words import task_text
-from qlop.model.observed.vmid_uses import StoredVolume
 from qlop.model.plan.plan import PlannedAction
 from qlop.model.plan.questions import Questions
 from qlop.model.times.local_time import utc_text
@@ -283,15 +282,15 @@ def _evidence(builder: PlanBuilder, *, is_needed: bool) -> tuple[str, ...]:
     ]
     found += catalogue.unlisted
     if doubts := [why for want in builder.wanted.values() if (why := _first_doubt(builder, want))]:
-        found.append(f"backup {doubts[0].volume} may be of a deleted guest")
+        found.append(f"a backup may be of a deleted guest ({doubts[0]})")
     builder.gap = tuple(found)
     return builder.gap
 
 
-def _first_doubt(builder: PlanBuilder, want: DesiredGuest) -> StoredVolume | None:
+def _first_doubt(builder: PlanBuilder, want: DesiredGuest) -> str | None:
     if want.replica in builder.ownership.owned:
         return None
-    return next((backup for backup, _ in builder.catalogue.doubts(want)), None)
+    return next((text for _, text in builder.catalogue.doubts(want)), None)
 
 
 def _unknown_guests(builder: PlanBuilder, *, is_new: bool) -> Iterator[str]:
