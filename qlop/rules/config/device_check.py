@@ -8,7 +8,8 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest import node_device
-from qlop.model.guest.guest import Power
+from qlop.model.guest.device import is_local_path
+from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.node_device import Device, Options
 from qlop.model.ids import NodeName
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
@@ -102,9 +103,15 @@ def tie_hold(want: DesiredGuest | None, guest: ObservedGuest, have: GuestConfig)
 
 
 def live_hold(guest: ObservedGuest, have: GuestConfig, capacity: Capacity) -> Held | None:
-    """Return the hold of a running VM that PVE can't migrate with its mapped devices."""
+    """Return the hold of a running VM that PVE can't migrate with its present devices."""
     if guest.power is Power.STOPPED:
         return None
+    if leaving := _pending_ties(guest, have):
+        return Held(
+            reason=Hold.NO_DEVICE,
+            message=f"The running VM still uses {', '.join(leaving)}, so it can't move live.",
+            remedy="qlop moves the VM after its next reboot.",
+        )
     for device in node_device.mappings(have.options):
         found = capacity.mapping(device)
         if isinstance(found, Known) and not found.value.moves_live:
@@ -114,6 +121,18 @@ def live_hold(guest: ObservedGuest, have: GuestConfig, capacity: Capacity) -> He
                 remedy="Shut it down in PVE. qlop then moves it, and starts it.",
             )
     return None
+
+
+def _pending_ties(guest: ObservedGuest, have: GuestConfig) -> list[str]:
+    """Return the devices of the node that a VM keeps until its reboot. A container restarts."""
+    if guest.kind is GuestKind.CONTAINER or have.running is None:
+        return []
+    keys = []
+    for key, value in have.running.options.items():
+        if node_device.is_raw(key, value) or node_device.mappings({key: value}):
+            keys.append(key)
+    keys += [slot for slot, disk in have.running.disks.items() if is_local_path(disk)]
+    return sorted(keys)
 
 
 def _problem(

@@ -62,14 +62,16 @@ def hold_back(
     is_later = diff.is_running and any(needs_edit(*item) for item in values.items())
     later = " Then restart the guest." if is_later else ""
     command = set_options(guest, have, values)
+    way_back = f"remove {them} from the manifest"
+    if keys <= {*diff.delete}:
+        way_back = f"write {them} into the manifest again"
     diff.hold_back(
         keys,
         Held(
             reason=Hold.DENIED,
             message=f"{' '.join(differences)} PVE allows {these} to root@pam only, not to API"
             " tokens.",
-            remedy=f"As root on {guest.node}: `{command}`.{later} Or"
-            f" remove {them} from the manifest.",
+            remedy=f"As root on {guest.node}: `{command}`.{later} Or {way_back}.",
         ),
     )
 
