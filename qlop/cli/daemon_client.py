@@ -1,12 +1,13 @@
-"""Talk to a running daemon over its Unix socket.
+"""Talk to a running daemon, over its Unix socket or over HTTPS.
 
-No token is needed: only members of one group can connect, and the kernel tells the daemon the
-user.
+The socket needs no token: only members of one group can connect, and the kernel tells the daemon
+the user.
 """
 
 import json
+from functools import partial
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Final
 from urllib.parse import quote
 
 from qlop.cli import terminal
@@ -17,6 +18,12 @@ from qlop.model.text.json_value import Plain
 from qlop.model.text.line import Line
 from qlop.model.text.stops_all import STOPS_ALL
 from qlop.model.value_class import value_class
+
+if TYPE_CHECKING:
+    from qlop.cli.remote_daemon import RemoteDaemon
+
+type Daemon = Path | RemoteDaemon
+"""The socket of the daemon on this machine, or the port of a daemon."""
 
 TIMEOUT_S = 10.0
 """The daemon answers from memory. If it takes longer, it hangs."""
@@ -46,13 +53,13 @@ NO_DAEMON: Final = Refusal(message="No daemon runs on this machine. Run `systemc
 
 
 def ask(
-    socket: Path, *parts: str, timeout_s: float = TIMEOUT_S, may_lack_parts: bool = False
+    daemon: Daemon, *parts: str, timeout_s: float = TIMEOUT_S, may_lack_parts: bool = False
 ) -> DaemonReply | Refusal | None:
     """Return the answer to ``GET /parts…``; None if no daemon runs.
 
     A bug may leave lists of a status empty. No command may decide by those, so that is a refusal.
     """
-    reply = _exchange(socket, "GET", parts, b"", timeout_s)
+    reply = _exchange(daemon, "GET", parts, b"", timeout_s)
     if has_value(reply, "not_shown") and not may_lack_parts:
         return Refusal(message="A bug in qlop hides a part of the status. Run `qlop doctor`.")
     return reply
@@ -83,10 +90,10 @@ def require_plan(status: DaemonReply | Refusal | None) -> None:
 
 
 def send(
-    socket: Path, document: Plain, *parts: str, timeout_s: float = TIMEOUT_S
+    daemon: Daemon, document: Plain, *parts: str, timeout_s: float = TIMEOUT_S
 ) -> DaemonReply | Refusal | None:
     """Return the answer to ``POST /parts…`` with ``document``; None if no daemon runs."""
-    return _exchange(socket, "POST", parts, json.dumps(document).encode(), timeout_s)
+    return _exchange(daemon, "POST", parts, json.dumps(document).encode(), timeout_s)
 
 
 def show(reply: DaemonReply | Refusal, *, as_json: bool) -> int:
@@ -105,32 +112,31 @@ def show(reply: DaemonReply | Refusal, *, as_json: bool) -> int:
 
 
 def _exchange(
-    socket: Path,
+    daemon: Daemon,
     method: str,
     parts: tuple[str, ...],
     body: bytes,
     timeout_s: float = TIMEOUT_S,
 ) -> DaemonReply | Refusal | None:
     target = "/" + "/".join(quote(part, safe="") for part in parts)
+    request = partial(local_socket.request, daemon) if isinstance(daemon, Path) else daemon.request
     limit_s = TIMEOUT_S
     try:
         if timeout_s > limit_s:  # Only a daemon that answers gets more time.
-            local_socket.request(socket, "GET /time-zone?as=text", b"", limit_s)
+            request("GET /time-zone?as=text", b"", limit_s)
         limit_s = timeout_s
-        status, content = local_socket.request(
-            socket, f"{method} {target}?as=lines", body, timeout_s
-        )
+        status, content = request(f"{method} {target}?as=lines", body, timeout_s)
     except FileNotFoundError, ConnectionRefusedError, NotADirectoryError:
         return None
     except PermissionError as error:
-        return Refusal(message=_no_access(socket, error))
+        return Refusal(message=_no_access(daemon, error))
     except TimeoutError:
         return Refusal(
-            message=f"The daemon at {socket} did not answer within {limit_s:.0f} s. Check"
+            message=f"The daemon at {daemon} did not answer within {limit_s:.0f} s. Check"
             " it with `systemctl status qlop`"
         )
     except OSError as error:
-        return Refusal(message=f"The answer of the daemon at {socket} is incomplete: {error}")
+        return Refusal(message=f"The answer of the daemon at {daemon} is incomplete: {error}")
     if status != OK:
         return Refusal(message=content.decode(errors="replace").strip(), status=status)
     try:
@@ -138,11 +144,11 @@ def _exchange(
         return DaemonReply(document=reply["document"], lines=line.parse(reply["lines"]))
     except ValueError, TypeError, KeyError:
         return Refusal(
-            message=f"The program that answers at {socket} is not a daemon of this version of qlop"
+            message=f"The program that answers at {daemon} is not a daemon of this version of qlop"
         )
 
 
-def _no_access(socket: Path, error: PermissionError) -> str:
+def _no_access(socket: Daemon, error: PermissionError) -> str:
     if error.filename is not None:  # ``local_socket.connect`` refuses this path, not the kernel.
         return f"{socket}: {error.strerror}"
     return (

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Final, Self
 
 from qlop.cli import daemon_client, options, terminal
-from qlop.cli.daemon_client import DaemonReply, Refusal
+from qlop.cli.daemon_client import Daemon, DaemonReply, Refusal
 from qlop.cli.terminal import CommandError
 from qlop.model.bugs import CYCLE, CYCLES_TOLD_AFTER
 from qlop.model.text.stops_all import STOPS_ALL_ADVICE
@@ -41,14 +41,14 @@ class DaemonPoll:
     """
 
     def __init__(
-        self, socket: Path, *, afterwards: str = ORDER_STAYS, has_standby: bool = False
+        self, daemon: Daemon, *, afterwards: str = ORDER_STAYS, has_standby: bool = False
     ) -> None:
         """``afterwards`` tells a person what happens to the work if the waiting ends."""
         self.patience_s = PATIENCE_S
         self.has_standby = has_standby
         self.paused_s = 0.0
         """How long the daemon was away or settling."""
-        self._socket = socket
+        self._daemon = daemon
         self._afterwards = afterwards
         self._settled_at = 0.0
         self._expects_manifests = False
@@ -67,7 +67,7 @@ class DaemonPoll:
     def has_daemon(self) -> bool:
         """Return whether a daemon runs, or has run during this command."""
         if not self._has_run:
-            answer = daemon_client.ask(self._socket, "time-zone")
+            answer = daemon_client.ask(self._daemon, "time-zone")
             self._has_run = answer is not None
             self._expects_manifests = _has_value(answer, "zone")
         return self._has_run
@@ -142,7 +142,7 @@ class DaemonPoll:
         return answer
 
     def _request(self, route: tuple[str, ...]) -> DaemonReply | Refusal | None:
-        answer = daemon_client.ask(self._socket, *route)
+        answer = daemon_client.ask(self._daemon, *route)
         if daemon_client.has_failed(CYCLE, answer):
             return _NO_PLAN  # Without a plan, the status shows no progress.
         if route != ("status",) or not isinstance(answer, DaemonReply):

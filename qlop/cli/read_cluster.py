@@ -124,9 +124,14 @@ async def read_base(settings: Settings, commit: Commit | None) -> Reading[Desire
             found = await CachedManifests(source).refresh()
     except PortError as error:
         return Unknown(str(error))
+    if found.desired is None and settings.git is not None:
+        return Unknown(f"the manifests in branch {settings.git.branch} are missing or have errors")
     if found.desired is None:
-        place = f"branch {settings.git.branch}" if settings.git else settings.desired_state
-        return Unknown(f"the manifests in {place} are missing or have errors")
+        return Unknown(
+            f"qlop has nothing to compare with, because {settings.desired_state} has no valid"
+            " manifests. Set QLOP_GIT_URL to your repository, or ask the daemon with --url and"
+            " --revision"
+        )
     return Absent() if commit is not None and commit == found.commit else Known(found.desired)
 
 

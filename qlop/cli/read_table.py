@@ -4,7 +4,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from qlop.cli import daemon_client, options
-from qlop.cli.daemon_client import DaemonReply, Refusal
+from qlop.cli.daemon_client import Daemon, DaemonReply, Refusal
 from qlop.cli.terminal import CommandError
 from qlop.reporting.render.status.guest_json import parse_table
 from qlop.reporting.render.status.guest_rows import GuestTable
@@ -16,6 +16,7 @@ def read_table(
     config: Path | None,
     overrides: list[str] | None,
     *,
+    daemon: Daemon | None = None,
     fresh: bool = False,
     with_figures: bool = True,
     with_health: bool = False,
@@ -28,9 +29,15 @@ def read_table(
     Raises:
         CommandError: if the daemon gives no table, or the cluster can't be read.
     """
-    reply = None if fresh else daemon_client.ask(options.socket_of(config, overrides), "guests")
+    daemon = daemon or options.socket_of(config, overrides)
+    reply = None if fresh else daemon_client.ask(daemon, "guests")
     if reply is None:
         reply = _read_now(config, overrides, with_figures=with_figures, with_health=with_health)
+    return table_in(reply)
+
+
+def table_in(reply: DaemonReply | Refusal) -> GuestTable:
+    """Return the table in a reply, or raise ``CommandError``."""
     if isinstance(reply, Refusal):
         if reply.status == 404:
             raise CommandError(_OTHER_VERSION, "Run `systemctl restart qlop`.")

@@ -43,8 +43,10 @@ def _run(arguments: list[str]) -> None:
         sys.exit(code)
     if arguments and arguments[0] in _ONLY_READ:
         from qlop.cli import thin_client
+        from qlop.cli.settings.setting_text import REMOTE_VARIABLES
 
-        if (code := thin_client.answer(arguments)) is not None:
+        is_local = os.environ.keys().isdisjoint(REMOTE_VARIABLES)
+        if is_local and (code := thin_client.answer(arguments)) is not None:
             sys.exit(code)
     from qlop.cli import main as command_line
 

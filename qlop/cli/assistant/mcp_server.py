@@ -9,7 +9,7 @@ from mcp.server.mcpserver.exceptions import ToolError
 from mcp.types import ToolAnnotations
 
 from qlop.adapters.system import http_client
-from qlop.cli.assistant import daemon_access
+from qlop.cli import daemon_access
 from qlop.cli.daemon_client import TIMEOUT_S
 from qlop.cli.terminal import CommandError
 from qlop.model.value_class import value_class

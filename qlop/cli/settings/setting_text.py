@@ -11,6 +11,8 @@ from pathlib import Path
 from qlop.adapters.system import paths
 
 ENVIRONMENT_PREFIX = "QLOP_"
+REMOTE_VARIABLES = URL, TOKEN_FILE, CA_FILE = "QLOP_URL", "QLOP_TOKEN_FILE", "QLOP_CA_FILE"
+"""These are no settings. They name a daemon on another machine."""
 
 
 def variable_of(path: str) -> str:

@@ -36,7 +36,7 @@ from qlop.adapters.settings.reporting import (
 from qlop.adapters.settings.settings import SecretSettings, Settings
 from qlop.adapters.system import paths
 from qlop.cli.settings import secrets, settings_yaml
-from qlop.cli.settings.setting_text import ENVIRONMENT_PREFIX, variable_of
+from qlop.cli.settings.setting_text import ENVIRONMENT_PREFIX, REMOTE_VARIABLES, variable_of
 from qlop.manifest.yaml.document import Document, invisible_cause, with_normal_spaces
 from qlop.manifest.yaml.paths import put, value_at
 from qlop.manifest.yaml.positions import Yaml
@@ -170,7 +170,7 @@ def _load(
 
 def _misspelt(environ: Mapping[str, str]) -> Iterator[Finding]:
     """Yield a warning for each variable that looks like a misspelt setting. It has no effect."""
-    known = {variable_of(path) for path in LEAF_PATHS}
+    known = {*map(variable_of, LEAF_PATHS), *REMOTE_VARIABLES}
     for name in sorted(environ):
         if not name.startswith(ENVIRONMENT_PREFIX) or name in known:
             continue

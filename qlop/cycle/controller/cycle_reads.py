@@ -55,10 +55,11 @@ class CycleReads:
             self._wanted = (desired, wanted_reads(desired))
         _, wanted = self._wanted
         reread = last_plan.reread if last_plan is not None else frozenset()
+        more_snapshots = with_own_snapshots(history, orders) | self.for_previews.snapshots_of
         return replace(
             wanted,
             backups_of=backup_check.wanted(history.tombstones, desired, now),
-            snapshots_of=wanted.snapshots_of | with_own_snapshots(history, orders),
+            snapshots_of=wanted.snapshots_of | more_snapshots,
             reread=reread,
             # PVE may wrongly list a guest from a dead node as running.
             power_of=frozenset(relocation.unproven(orders, history)),

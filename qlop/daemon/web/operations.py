@@ -10,7 +10,7 @@ from pydantic import SecretStr
 from qlop.adapters.journal import order_json
 from qlop.adapters.journal.json_values import RecordError
 from qlop.daemon.web import authorization, bug_query, health, hidden_notes, journal_threads, page
-from qlop.daemon.web.authorization import Caller
+from qlop.daemon.web.authorization import Caller, Right
 from qlop.daemon.web.bodies import document_answer, orders_answer, sent_json, text_answer
 from qlop.model.bugs import Part, PartKind, contained
 from qlop.model.desired.manifest_files import SourceTree
@@ -28,6 +28,8 @@ from qlop.sources import transfer
 
 BODY_S = 10.0
 """How long a client may take to send its manifests. The next request for a plan must wait."""
+REVISION_BYTES_MAX = 1024
+"""The size of a request that only names a revision."""
 
 _PREVIEW = Part(PartKind.PAGE, "the preview of a plan")
 
@@ -41,6 +43,8 @@ class Operations:
     webhook_secret: SecretStr | None
     planning: asyncio.Lock = field(default_factory=asyncio.Lock)
     """Held during a preview, so that only the manifests of one request are in memory."""
+    reader_planning: asyncio.Lock = field(default_factory=asyncio.Lock)
+    """Held for a caller who may only read. Nobody waits for it, so no connections pile up."""
 
     def routes(self, more: Routes) -> list[web.RouteDef]:
         """Return the routes with their handlers, including ``more``."""
@@ -121,27 +125,35 @@ class Operations:
     async def _plan(self, request: web.Request) -> web.Response:
         """Plan the manifests in the request, in the format of ``transfer``.
 
-        With ``{"revision": "NAME"}``, plan those of a branch, tag or commit in git.
+        With ``{"revision": "NAME"}``, plan those of a branch, tag or commit in git. A caller who
+        may only read can send nothing else.
         """
         await self._name_of_caller(request)  # A plan needs much time and memory.
-        async with self.planning:
+        caller = await self.find_caller(request)
+        if isinstance(caller, Caller) and caller.right is Right.OPERATE:
+            async with self.planning:
+                return await self._preview(request, await _sent_in_time(request))
+        is_small = 0 < (request.content_length or 0) <= REVISION_BYTES_MAX
+        match await _sent_in_time(request) if is_small else None:
+            case {"revision": str()} if self.reader_planning.locked():
+                return text_answer("The daemon is making another plan. Try again.\n", 429)
+            case {"revision": str()} as sent:
+                async with self.reader_planning, self.planning:
+                    return await self._preview(request, sent)
+            case _:
+                return text_answer("A token that only reads can only name a revision.\n", 403)
+
+    async def _preview(self, request: web.Request, sent: object) -> web.Response:
+        if (view := self.control.view()).waits_for:
+            return text_answer(health.why_not_ready(view), 503)
+        with contained(_PREVIEW) as attempt:
             try:
-                async with asyncio.timeout(BODY_S):
-                    sent = await sent_json(request)
-            except TimeoutError:
-                return text_answer(f"The manifests did not arrive within {BODY_S:.0f} s.\n", 408)
+                review = Review(sent.get("review", "") if isinstance(sent, dict) else "")
+                found = await self.control.preview(await self._manifests_in(sent), review)
             except ValueError as error:
-                return text_answer(f"The request is not valid JSON: {error}\n", 400)
-            with contained(_PREVIEW) as attempt:
-                try:
-                    review = Review(sent.get("review", "") if isinstance(sent, dict) else "")
-                    found = await self.control.preview(await self._manifests_in(sent), review)
-                except ValueError as error:
-                    return text_answer(
-                        f"The request does not contain valid manifests: {error}\n", 400
-                    )
-                except PortError as error:
-                    return text_answer(f"{error}\n", 409)
+                return text_answer(f"The request does not contain valid manifests: {error}\n", 400)
+            except PortError as error:
+                return text_answer(f"{error}\n", 409)
         if attempt.has_failed:
             return text_answer("A bug in qlop has stopped the daemon's plan\n", 503)
         view = self.control.view()
@@ -200,3 +212,19 @@ class Operations:
             text="This requires a token with the name of a person or program (`qlop token`)."
             " The commands need no token, because they use the Unix socket."
         )
+
+
+async def _sent_in_time(request: web.Request) -> object:
+    """Return the JSON document in a request for a plan.
+
+    Raises:
+        HTTPException: if it is invalid, or arrives too slowly.
+    """
+    try:
+        async with asyncio.timeout(BODY_S):
+            return await sent_json(request)
+    except TimeoutError:
+        text = f"The manifests did not arrive within {BODY_S:.0f} s.\n"
+        raise web.HTTPRequestTimeout(text=text) from None
+    except (ValueError, ConnectionError) as error:
+        raise web.HTTPBadRequest(text=f"The request is not valid JSON: {error}\n") from None

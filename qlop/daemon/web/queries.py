@@ -148,6 +148,8 @@ def _commit(view: View, wanted: str) -> Answer:
     if found is not None:  # Its report also has the backups that followed it.
         later = view.records(Selection(since=found.active_at))
         found = commit_report.report(later, wanted, view.status)
+    if view.status is None and (found is None or found.done_at is None):
+        raise NoAnswerError(503)  # A standby, or a daemon that starts, can't know the result.
     if found is None:
         raise NoAnswerError(404, f"Commit {line.printable(wanted)} was never in force.\n")
     return commit_report.report_document(found), commit_report.report_lines(found)

@@ -14,6 +14,7 @@ from qlop.daemon.web import (
     authorization,
     bug_query,
     discover_requests,
+    inventory_requests,
     local_socket,
     monitoring,
     page,
@@ -139,6 +140,7 @@ def _application(
             *KeepRequests(control=control, find_caller=find_caller, is_local=is_local).routes(),
             *discover_requests.routes(control, find_caller),
             *monitoring.routes(control.view),
+            inventory_requests.route(control),
             assistant.route(control, find_caller),
         ]
     )
@@ -159,12 +161,8 @@ def _guard(find_caller: page.FindCaller) -> Callable[..., Awaitable[web.StreamRe
             response = text_answer(
                 "Access without a token is possible from this machine only.", 403
             )
-        elif (
-            isinstance(caller, Caller)
-            and request.method not in {"GET", "HEAD"}
-            and caller.right is not Right.OPERATE
-        ):
-            response = text_answer(f"The token of {caller.name} has the right `read` only.\n", 403)
+        elif isinstance(caller, Caller) and (problem := _wrong_right(caller, request)):
+            response = text_answer(f"{problem}\n", 403)
         elif (request.content_length or 0) > BODY_BYTES_MAX:
             response = text_answer("This request is too large.\n", 413)
         else:
@@ -180,3 +178,13 @@ def _guard(find_caller: page.FindCaller) -> Callable[..., Awaitable[web.StreamRe
         return response
 
     return guard
+
+
+def _wrong_right(caller: Caller, request: web.Request) -> str:
+    """Return why the right of a caller does not fit a request, empty if it does."""
+    if caller.right is Right.READ:
+        is_reading = request.method in {"GET", "HEAD"} or request.path == "/plan"
+        return "" if is_reading else f"The token of {caller.name} has the right `read` only."
+    if request.query.get("right") == Right.READ.value:  # Each author can print a pipeline's token.
+        return "This command needs a token that can only read. Create one: `qlop token NAME`"
+    return ""

@@ -8,7 +8,7 @@ from qlop.model.features.balancer import BalancerQuestion
 from qlop.model.features.firewall import FirewallQuestion
 from qlop.model.guest.guest import FileLocation, GuestPlace
 from qlop.model.guest.guest_run import RunPlace
-from qlop.model.ids import NodeName, VmId
+from qlop.model.ids import NodeName, ServiceName, VmId
 from qlop.model.observed.migration import MigrationQuestion
 from qlop.model.observed.move_facts import MoveQuestion
 from qlop.model.observed.vmid_uses import VolumePlace
@@ -50,6 +50,8 @@ class Questions:
     could be that guest, and PVE's task list does not show every change of a configuration."""
     addresses: frozenset[VmId] = frozenset()
     """Ask these guests for their addresses soon, because another guest gets a new one."""
+    snapshots_of: frozenset[ServiceName] = frozenset()
+    """Read the snapshots of these services, because proposed manifests need them."""
     firewalls: frozenset[FirewallQuestion] = frozenset()
     """Read the firewall rules of these services."""
     firewalls_of: frozenset[GuestPlace] = frozenset()

@@ -4,12 +4,13 @@ A running daemon answers from its last observation, in a fraction of a second. S
 only read the cluster are imported only for that.
 """
 
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from qlop.cli import daemon_plan, options, outdated_clone, plan_source
+from qlop.cli import daemon_plan, find_daemon, options, outdated_clone, plan_source
 from qlop.cli.daemon_client import DaemonReply
 from qlop.sources import tree_process
 
@@ -42,15 +43,17 @@ Strict = Annotated[
     bool,
     typer.Option(
         "--strict",
-        help="Exit with 3 if a change waits until somebody corrects something. For pipelines.",
+        help="Exit with 3 if the commit removes guests, or adds a change that waits until somebody"
+        " corrects something. Without a commit to compare with, judge the whole plan.",
     ),
 ]
 FailOnRemoval = Annotated[
-    bool,
+    bool | None,
     typer.Option(
-        "--fail-on-removal",
+        "--fail-on-removal/--no-fail-on-removal",
         help="Exit with 3 if the manifests remove a service or a replica, and with 1 if"
-        " qlop can't find that out.",
+        " qlop can't find that out. [default: as --strict]",
+        show_default=False,
     ),
 ]
 ShortRevision = Annotated[str, typer.Option("-r", hidden=True)]
@@ -62,10 +65,11 @@ def plan(
     revision: Revision = "",
     short_revision: ShortRevision = "",
     strict: Strict = False,
-    fail_on_removal: FailOnRemoval = False,
+    fail_on_removal: FailOnRemoval = None,
     markdown: options.Markdown = False,
     out: Out = None,
     fresh: options.Fresh = False,
+    remote: find_daemon.Remote,
     config: options.Config = None,
     overrides: options.Overrides = None,
     as_json: options.Json = False,
@@ -74,40 +78,53 @@ def plan(
 
     Without DIRECTORY, the command plans the repository or directory in the settings, and not your
     clone. It always reads the manifests again. If a daemon is running, the command gets the
-    state of the cluster from that daemon.
+    state of the cluster from that daemon. With --url, the daemon fetches the --revision itself.
 
     Exit codes: 0 nothing to do, 2 changes, 1 error, 3 refused by --strict or --fail-on-removal.
     """
-    reply, revision = None, revision or short_revision
-    review = ""
+    revision = revision or short_revision
+    if fail_on_removal is None:
+        fail_on_removal = strict
+    show = partial(
+        daemon_plan.show,
+        as_json=as_json,
+        markdown=markdown,
+        strict=strict,
+        fail_on_removal=fail_on_removal,
+    )
+    if remote.url is not None:
+        find_daemon.refuse_with_url({"DIRECTORY": directory, "--out": out})
+        if not revision:
+            raise typer.BadParameter("with --url or QLOP_URL, name a commit with --revision")
+    daemon = find_daemon.find(remote, config, overrides, fresh=fresh)
+    if not isinstance(daemon, Path):
+        reply = daemon_plan.ask(daemon, None, revision, "compare")
+        assert reply is not None, "only a local daemon may give no plan"
+        return show(reply)
+
+    reply, review = None, ""
     if revision or strict or markdown or fail_on_removal:
         review = "compare" if _is_proposal(directory, revision, config, overrides) else "check"
-    if out is None and not fresh and (socket := options.socket_of(config, overrides)).exists():
-        is_local = directory is not None or options.git_url_of(config, overrides) is None
+    if out is None and not fresh and daemon.exists():
+        follows_git = options.git_url_of(config, overrides) is not None
         tree = None
-        if is_local:
+        if directory is not None or not follows_git:
+            read = tree_process.as_commit if follows_git else tree_process.as_folder
             root = options.manifests_of(directory, config, overrides)
             base = "HEAD" if directory is None else ""
             tree = (
                 daemon_plan.commit_in(root, revision, base)
                 if revision
-                else tree_process.load(root)
+                else tree_process.load(root, read=read)
             )
-        reply = daemon_plan.ask(socket, tree, revision, review)
+        reply = daemon_plan.ask(daemon, tree, revision, review)
     if reply is not None and directory is not None and not revision:
         outdated_clone.warn(reply, directory)
-    # A daemon of an older version does not say what is refused or removed.
-    needed = "removed" if fail_on_removal else "refused" if strict else "error"
-    by_outcomes = True
-    if reply is None or (isinstance(reply.document, dict) and needed not in reply.document):
-        settings = options.settings_of(config, overrides)
-        reply, by_outcomes = _new_plan(settings, directory, revision, out, review)
+    if reply is None:
+        reply = _new_plan(options.settings_of(config, overrides), directory, revision, out, review)
     if directory is None and not (revision or as_json):
         plan_source.show(reply, config, overrides)
-    code = daemon_plan.show(
-        reply, as_json=as_json, markdown=markdown, strict=strict, by_outcomes=by_outcomes
-    )
-    return (fail_on_removal and code != options.ERROR and daemon_plan.removal_code(reply)) or code
+    return show(reply)
 
 
 def _is_proposal(
@@ -136,26 +153,23 @@ def manifests_at(settings: Settings, revision: str) -> SourceTree:
 
 def _new_plan(
     own: Settings, directory: Path | None, revision: str, out: Path | None, review: str
-) -> tuple[DaemonReply, bool]:
-    """Read the cluster, and return a plan. Also write it to the file ``out``.
-
-    The flag says whether the outcomes may decide the exit code. That needs the base of a review:
-    other plans must have the same code whether or not the manifests in force can be read.
-    """
+) -> DaemonReply:
+    """Read the cluster, and return a plan. Also write it to the file ``out``."""
     import asyncio
 
     from qlop.cli import read_cluster
     from qlop.cli.applying import plan_file
-    from qlop.model.reading import Absent, Known
+    from qlop.model.reading import Absent
     from qlop.reporting.render.preview import preview_document, preview_lines
 
     settings = own.with_directory(directory)
     tree = manifests_at(settings, revision) if revision else None
+    if tree is None and directory is not None and own.git is not None:
+        tree = tree_process.load(directory, read=tree_process.as_commit)
     base: Reading[Desired] | None = Absent() if review else None
     if review == "compare":
         base = asyncio.run(read_cluster.read_base(own, tree.commit if tree else None))
     result, preview = read_cluster.read_preview(own, directory, tree, base)
     if out is not None and result.plan is not None:
         plan_file.write(out, result.plan, preview.later, now=result.status.at)
-    reply = DaemonReply(document=preview_document(preview), lines=tuple(preview_lines(preview)))
-    return reply, isinstance(base, Known) and base.value.revision != result.status.revision
+    return DaemonReply(document=preview_document(preview), lines=tuple(preview_lines(preview)))

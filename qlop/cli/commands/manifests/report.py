@@ -4,13 +4,21 @@ import re
 import time
 from contextlib import suppress
 from datetime import timedelta
+from http import HTTPStatus
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
-from qlop.cli import daemon_client, fresh_manifests, options, terminal, unpushed_commit
-from qlop.cli.daemon_client import DaemonReply, Refusal
+from qlop.cli import (
+    daemon_client,
+    find_daemon,
+    fresh_manifests,
+    options,
+    terminal,
+    unpushed_commit,
+)
+from qlop.cli.daemon_client import Daemon, DaemonReply, Refusal
 from qlop.cli.daemon_plan import FETCH_S
 from qlop.cli.daemon_poll import DaemonPoll
 from qlop.cli.terminal import CommandError
@@ -21,6 +29,7 @@ from qlop.model.text.json_value import Document, documents_in
 POLL_S = 2.0
 PERSON_AFTER_S = 10.0
 """The daemon needs a cycle to see an approval that was given just before the command."""
+_NOT_FETCHED = "The daemon may not have fetched it yet. To wait for it, add --wait 30m."
 
 
 def _parse_wait(text: str) -> timedelta:
@@ -50,6 +59,7 @@ def report(
     *,
     wait: Wait = None,
     markdown: options.Markdown = False,
+    remote: find_daemon.Remote,
     config: options.Config = None,
     overrides: options.Overrides = None,
     as_json: options.Json = False,
@@ -64,18 +74,21 @@ def report(
 
     Exit codes: 0 complete, 3 not complete or only partly, 1 error.
     """
-    socket = options.socket_of(config, overrides)
-    fresh_manifests.refresh(socket)
+    daemon = find_daemon.find(remote, config, overrides)
+    if isinstance(daemon, Path):
+        fresh_manifests.refresh(daemon)
+        poll = DaemonPoll.of(config, overrides)
+    else:  # A token that only reads can't request a fetch.
+        poll = DaemonPoll(daemon)
     if re.fullmatch(r"[0-9a-fA-F]+", commit) is None:
-        commit = _id_of(commit, socket)
+        commit = _id_of(commit, daemon)
     deadline = time.monotonic() + (wait.total_seconds() if wait is not None else 0)
-    poll = DaemonPoll.of(config, overrides)
     people = _PersonWatch()
     while True:
         poll.patience_s = deadline - time.monotonic()
         reply = poll.answer("commits", commit)
         if isinstance(reply, Refusal):
-            _end_if_refused(commit, socket)
+            _end_if_refused(commit, daemon)
         document = _document(reply) if isinstance(reply, DaemonReply) else {}
         is_complete = bool(document.get("is_complete"))
         if (is_complete and not document.get("awaits_agent")) or time.monotonic() >= deadline:
@@ -85,7 +98,9 @@ def report(
     if reply is None:
         raise CommandError("no daemon is running", "start it: systemctl start qlop")
     if isinstance(reply, Refusal):
-        raise CommandError(reply.message, unpushed_commit.remedy(commit))
+        is_unknown = remote.url and reply.status == HTTPStatus.NOT_FOUND
+        remedy = _NOT_FETCHED if is_unknown else ""
+        raise CommandError(reply.message, unpushed_commit.remedy(commit) or remedy)
     text = document.pop("markdown", "")
     if as_json:
         terminal.show_json(document)
@@ -124,18 +139,18 @@ def _for_person(document: Document) -> dict[str, str]:
     return problems
 
 
-def _end_if_refused(commit: str, socket: Path) -> None:
+def _end_if_refused(commit: str, daemon: Daemon) -> None:
     """End the wait for a commit that will not come into force.
 
     Raises:
         CommandError: if the daemon has refused it.
     """
-    if isinstance(daemon_client.ask(socket, "commits", commit, "refusal"), DaemonReply):
+    if isinstance(daemon_client.ask(daemon, "commits", commit, "refusal"), DaemonReply):
         message = f"Commit {commit} is refused, and was never in force."
         raise CommandError(message, "correct the errors that `qlop status` shows, and push again")
 
 
-def _id_of(name: str, socket: Path) -> str:
+def _id_of(name: str, daemon: Daemon) -> str:
     """Return the commit that a name means in the clone here, or else in the daemon's repository.
 
     Raises:
@@ -147,12 +162,14 @@ def _id_of(name: str, socket: Path) -> str:
     with suppress(GitError):
         source = git_tree.GitSource(repository=Path(), revision=name, is_of_user=True)
         return git_tree.commit_of(source).id
+    hint = "write the id of the commit; in a clone, `git log` shows it"
+    if name == "HEAD" and not isinstance(daemon, Path):  # Its newest commit may be an older one.
+        raise CommandError("HEAD was not found, because git can't read a clone here.", hint)
     revision = "" if name == "HEAD" else name
-    match daemon_client.send(socket, {"revision": revision}, "plan", timeout_s=FETCH_S):
+    match daemon_client.send(daemon, {"revision": revision}, "plan", timeout_s=FETCH_S):
         case DaemonReply(document={"commit": {"id": str() as found}}):
             return found
         case _:
-            hint = "write the id of the commit; in a clone, `git log` shows it"
             raise CommandError(f"{name!r} was not found as a commit, branch or tag.", hint)
 
 

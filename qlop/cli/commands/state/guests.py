@@ -8,7 +8,7 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli import ansible_inventory, by_tag, options, terminal
+from qlop.cli import ansible_inventory, by_tag, find_daemon, options, terminal
 from qlop.cli.read_table import read_table
 from qlop.cycle.command_rules import tag_choice
 from qlop.model.guest.guest import Power
@@ -76,6 +76,7 @@ def guests(
     reverse: Reverse = False,
     ansible: ansible_inventory.Ansible = False,
     fresh: options.Fresh = False,
+    remote: find_daemon.Remote,
     config: options.Config = None,
     overrides: options.Overrides = None,
     as_json: options.Json = False,
@@ -83,8 +84,8 @@ def guests(
     """List all guests with their node, state, CPU, memory, disk use, address, backup and tags.
 
     The list also has unmanaged guests, and missing guests that have a manifest. The column disk is
-    the used space of the measured file systems, and fullest is the fullest one. PVE measures
-    neither the mount points of a container, which has the mark +? then, nor ZFS inside a VM.
+    the used space of the measured file systems, and fullest is the fullest one. The mark +? means
+    that a figure lacks the mount points of a container, or the root of a VM on ZFS.
     The memory of a VM includes its file cache. A question mark means unknown. A narrow terminal
     gets fewer columns, and a pipe gets all.
 
@@ -102,7 +103,11 @@ def guests(
     )
     _check_words("--sort", {column}, SORT_VALUES, noun="column")
     _check_words("--state", wanted.states, STATE_WORDS, noun="state")
-    table = read_table(config, overrides, fresh=fresh)
+    daemon = find_daemon.find(remote, config, overrides, fresh=fresh)
+    if ansible:
+        table = ansible_inventory.read(daemon, config, overrides, fresh=fresh)
+    else:
+        table = read_table(config, overrides, daemon=daemon, fresh=fresh)
     if table.problem and not table.guests:
         raise terminal.CommandError(table.problem, "Run `qlop doctor`.")
     if not table.problem:
@@ -121,7 +126,7 @@ def guests(
     elif rows:
         _show(chosen, column)
         if column in {"disk", "fullest"}:
-            _name_unknown_disks(rows, fresh=fresh)
+            _name_unknown_disks(rows, suggests_fresh=not (fresh or remote.url))
     elif not table.problem:
         terminal.show_note("No guest matches." if table.guests else "The cluster has no guests.")
     if table.problem:
@@ -147,7 +152,7 @@ def _show(table: GuestTable, column: str) -> None:
     terminal.show_on_stderr(drawing.notes)
 
 
-def _name_unknown_disks(rows: Iterable[GuestRow], *, fresh: bool) -> None:
+def _name_unknown_disks(rows: Iterable[GuestRow], *, suggests_fresh: bool) -> None:
     """Name the guests that are sorted last, although they may be the largest users."""
     names = [row.label for row in rows if row.power is Power.RUNNING and row.fullest is None]
     if not names:
@@ -156,7 +161,7 @@ def _name_unknown_disks(rows: Iterable[GuestRow], *, fresh: bool) -> None:
         f"The disk use of these running guests is unknown: {first_names(names, _NAMES_SHOWN)}."
         " A VM needs the guest agent."
     )
-    if not fresh:
+    if suggests_fresh:
         text += (
             " A daemon that has just started has not asked all VMs yet. To ask now, add --fresh."
         )

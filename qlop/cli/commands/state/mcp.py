@@ -1,22 +1,15 @@
 """``qlop mcp``: a server for AI assistants."""
 
-from pathlib import Path
 from typing import Annotated
 
 import typer
 
+from qlop.cli.find_daemon import CaFile, TokenFile
+from qlop.cli.settings.setting_text import URL
 from qlop.cli.terminal import CommandError
 
-TokenFile = Annotated[
-    Path,
-    typer.Option("--token-file", metavar="FILE", help="File with a token that can only read."),
-]
-Url = Annotated[str, typer.Option("--url", metavar="URL", help="Address of the daemon's page.")]
-CaFile = Annotated[
-    Path | None,
-    typer.Option(
-        "--ca-file", metavar="FILE", help="Certificate of your own CA, if the address uses https."
-    ),
+Url = Annotated[
+    str, typer.Option("--url", metavar="URL", envvar=URL, help="Address of the daemon's page.")
 ]
 
 
@@ -28,8 +21,9 @@ def mcp(
     The assistant starts this command, and talks to it on standard input and output. The answers
     do not contain the notes of guests.
     """
-    from qlop.cli.assistant import daemon_access
+    from qlop.cli import daemon_access
 
+    assert token_file is not None, "the option has no default"
     url, tls = daemon_access.checked_url(url), daemon_access.tls(ca_file)
     daemon_access.token(token_file)
     try:

@@ -12,8 +12,8 @@ from zoneinfo import ZoneInfo
 import typer
 from rich.text import Text
 
-from qlop.cli import arguments, daemon_client, options, terminal
-from qlop.cli.daemon_client import DaemonReply, Refusal
+from qlop.cli import arguments, daemon_client, find_daemon, options, terminal
+from qlop.cli.daemon_client import Daemon, DaemonReply, Refusal
 from qlop.cli.site_zone import SITE_ZONE
 from qlop.model.text.line import Line, Span, Tone, line
 from qlop.model.times.local_time import parse_since
@@ -48,6 +48,7 @@ def status(
     unmanaged: Unmanaged = False,
     watch: Watch = False,
     fresh: options.Fresh = False,
+    remote: find_daemon.Remote,
     config: options.Config = None,
     overrides: options.Overrides = None,
     as_json: options.Json = False,
@@ -64,16 +65,16 @@ def status(
     """
     if since is not None and not since.strip("./ "):
         raise typer.BadParameter("--since needs a time, such as friday or 3d")
+    daemon = find_daemon.find(remote, config, overrides, fresh=fresh)
     if watch:
         if unmanaged or fresh or as_json:
             raise typer.BadParameter("--watch can't be used with --unmanaged, --fresh or --json")
-        socket = options.socket_of(config, overrides)
         with contextlib.suppress(KeyboardInterrupt):
-            watch_status(lambda: _ask(socket, since, is_whole=is_whole))
+            watch_status(lambda: _ask(daemon, since, is_whole=is_whole))
         return 0
     reply, code = None, 0
     if not fresh:
-        reply = _ask(options.socket_of(config, overrides), since, is_whole=is_whole)
+        reply = _ask(daemon, since, is_whole=is_whole)
     if reply is None:
         reply, code = _status_now(config, overrides, since, is_whole=is_whole, as_json=as_json)
         if not (fresh or as_json):
@@ -94,10 +95,10 @@ def _is_failure(reply: DaemonReply | Refusal) -> bool:
     return has_value("not_shown") or (has_value("lacks_plan") and not has_value("reconciled_at"))
 
 
-def _ask(socket: Path, since: str | None, *, is_whole: bool) -> DaemonReply | Refusal | None:
+def _ask(daemon: Daemon, since: str | None, *, is_whole: bool) -> DaemonReply | Refusal | None:
     path = ("status", "all") if is_whole else ("status",)
     reply = daemon_client.ask(
-        socket, *path, *(() if since is None else ("since", since)), may_lack_parts=True
+        daemon, *path, *(() if since is None else ("since", since)), may_lack_parts=True
     )
     if since is None or not isinstance(reply, Refusal):
         return reply

@@ -1,4 +1,4 @@
-"""Check the address and the token with which the MCP server reaches the daemon."""
+"""Check the address and the token with which a command reaches the port of the daemon."""
 
 import ssl
 from pathlib import Path
@@ -18,7 +18,9 @@ def checked_url(url: str) -> str:
     Raises:
         CommandError: if it is invalid, or the token would cross the network unencrypted.
     """
-    invalid = CommandError("--url is not valid", "write https://HOST or http://127.0.0.1:9650")
+    invalid = CommandError(
+        "--url is not valid", "write https://HOST:9651 or http://127.0.0.1:9650"
+    )
     try:
         parts = urlsplit(url)
     except ValueError:
