@@ -1,0 +1,68 @@
+"""Give a command the result of a new cycle, on the Unix socket only."""
+
+import asyncio
+import contextlib
+from collections.abc import Awaitable, Callable, Sequence
+
+from aiohttp import web
+
+from qlop.daemon.web import cycle_transfer
+from qlop.daemon.web.bodies import CONTROL, text_answer
+from qlop.model.ids import VmId
+from qlop.model.messages.finding import Finding
+from qlop.model.reading import Known
+from qlop.model.status.cycle_result import CycleResult, problem_of
+from qlop.model.status.guest_names import AmbiguousNameError
+from qlop.model.status.view import View
+from qlop.version import full_version
+
+CYCLE_S = 5.0
+"""A command that would wait longer for a cycle is faster if it reads the cluster itself."""
+POLL_S = 0.01
+
+
+def add_route(
+    application: web.Application,
+    refresh: Callable[[], Awaitable[Sequence[Finding]]],
+    config_reader: Callable[[], Callable[[VmId], Awaitable[None]] | None],
+) -> None:
+    """Answer ``POST /cycle``. ``refresh`` loads the newest manifests, and requests a cycle."""
+    control = application[CONTROL]
+
+    async def answer(request: web.Request) -> web.Response:
+        if request.query.get("version") != full_version():
+            return text_answer("The daemon has another version.\n", 409)
+        if (read_config := config_reader()) is None:
+            return text_answer("The daemon does not read the cluster now.\n", 409)
+        with contextlib.suppress(AmbiguousNameError):  # The command says that.
+            named = control.view().named(request.query.get("name", ""))
+            if vmid := named.vmid or named.unmanaged_vmid:
+                await read_config(vmid)  # PVE logs no edits of containers.
+
+        asked_at = control.view().now
+        if await refresh():
+            return text_answer("The daemon lacks the newest manifests.\n", 409)
+        for _ in range(round(CYCLE_S / POLL_S)):
+            view = control.view()
+            if view.inputs is None or view.inputs.now >= asked_at:
+                break
+            await asyncio.sleep(POLL_S)
+
+        result = _whole_result(view)
+        if result is None or result.status.at < asked_at:
+            return text_answer("The daemon has not just read the whole cluster.\n", 409)
+        return web.Response(body=await asyncio.to_thread(cycle_transfer.pack, result))
+
+    application.router.add_post("/cycle", answer)
+
+
+def _whole_result(view: View) -> CycleResult | None:
+    """Return the last result, None if it has a gap. Only its own reads tell a command why."""
+    if view.status is None or view.inputs is None or view.bugs:
+        return None
+    result = CycleResult(status=view.status, plan=view.plan, inputs=view.inputs)
+    observed = view.inputs.observed
+    if problem_of(result) or observed.gaps or not all(map(observed.is_online, observed.nodes)):
+        return None
+    is_read = all(isinstance(guest.config, Known) for guest in observed.guests.values())
+    return result if is_read else None
