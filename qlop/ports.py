@@ -14,6 +14,7 @@ from typing import Protocol, override
 from urllib.parse import quote
 
 from qlop.model.desired.manifest_edit import BulkEditor, Editor, WriteError
+from qlop.model.desired.own_branch import Written
 from qlop.model.features.firewall import ProbePath
 from qlop.model.guest.guest_run import RunPlace
 from qlop.model.guest.health import Answer, NetworkCheck
@@ -485,16 +486,14 @@ class ManifestWriter(Protocol):
         """Return why the settings allow no write, None if they do. This reads nothing."""
         ...
 
-    async def write(self, editor: Editor) -> str | None:
+    async def write(self, editor: Editor) -> Written:
         """Store an edit. If somebody else writes first, ``editor`` gets their manifests.
-
-        Return the commit, an empty text without git, and None if there was no edit.
 
         Raises:
             WriteError: if the edit is not known to be stored.
         """
         ...
 
-    async def write_all(self, editor: BulkEditor) -> str | None:
+    async def write_all(self, editor: BulkEditor) -> Written:
         """Store the edits of several files in the same way, with one commit."""
         ...

@@ -38,7 +38,14 @@ from qlop.cycle.controller.own_files import OwnFiles
 from qlop.cycle.controller.prediction import foresight, missing_privileges, preview
 from qlop.cycle.controller.status.comparison import comparison
 from qlop.cycle.controller.uptime_file import UptimeFile
-from qlop.daemon.web import health, refresh_requests, secret_requests, server, standby_requests
+from qlop.daemon.web import (
+    cycle_requests,
+    health,
+    refresh_requests,
+    secret_requests,
+    server,
+    standby_requests,
+)
 from qlop.daemon.web.listening import Listener, LocalSocket, Port, listening, warnings_of
 from qlop.daemon.web.secure_page import SecurePage
 from qlop.daemon.web.tokens import Tokens
@@ -69,8 +76,8 @@ from qlop.model.history.selection import (
 from qlop.model.ids import GuestName
 from qlop.model.messages.command_error import CommandError
 from qlop.model.messages.finding import Finding
-from qlop.model.observed.state import ObservedGuest
-from qlop.model.observed.usage import UsageSeries
+from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.observed.usage import Usage, UsageSeries
 from qlop.model.orders import limits
 from qlop.model.orders.orders import Head, Order
 from qlop.model.plan.preview import Preview, Review
@@ -338,8 +345,9 @@ class Daemon:
             state=self._state,
         ) as parts:
             parts.watch_crashes()
-            parts.tasks.append(
-                Task("changes in PVE to keep", self.keeper.run, hides=Hides.NOTHING, changes=True)
+            name, keeper = "changes in PVE to keep", self.keeper
+            parts.sources.append(
+                Task(name, keeper.run, keeper.findings, hides=Hides.NOTHING, changes=True)
             )
             parts.cycle_runner.input_builder.background.writing = self.keeper.writing
             lease.on_loss = parts.stop
@@ -383,6 +391,11 @@ class Daemon:
         self._secure_page.add_route(local)
         secret_requests.add_route(local, self._secrets)
         refresh_requests.add_route(local, lambda: manifest_sources.load_newest(self._parts))
+        cycle_requests.add_route(
+            local,
+            lambda: manifest_sources.load_newest(self._parts),
+            lambda: self._parts.observer.read_config if self._parts is not None else None,
+        )
         secret = settings.git.webhook_secret if settings.git is not None else None
         remote = server.network_application(
             self, features.ROUTES, listen=settings.web.listen, tokens=tokens, webhook_secret=secret
@@ -462,6 +475,7 @@ class Daemon:
             records=parts.records if parts is not None else self._stored_records,
             incidents=lambda: self._incidents.incidents,
             orders=self._book.records,
+            active_orders=self._book.orders,
             order_book=lambda: orderbook.identity(self._settings.orders_file),
             metrics=partial(self._metrics.render, now),
             cycle_error=self._cycle_error,
@@ -586,6 +600,11 @@ class Daemon:
         """Read the statistics of a guest from PVE."""
         assert self._parts is not None, "a guest was observed"
         return await self._parts.observer.usage_series(guest, period)
+
+    async def addresses_now(self, observed: Observed) -> Usage:
+        """Ask all guests for their addresses."""
+        assert self._parts is not None, "the cluster was observed"
+        return await self._parts.observer.addresses_now(observed)
 
     def _on_event(self, event: Event) -> None:
         self._events.append(event)

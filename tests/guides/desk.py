@@ -67,6 +67,7 @@ _REAL_WORK = (
     (ManifestProcess, "preview"),
     (GitWriter, "write"),
     (GitWriter, "write_all"),
+    (GitWriter, "tidy"),
     (process, "patch_of"),
     (process, "patches_of"),
     (process, "desired_in"),

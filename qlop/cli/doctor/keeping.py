@@ -39,7 +39,9 @@ async def check(settings: Settings, desired: Desired) -> CheckResult:
             f"The git server accepts qlop's token for {place}. Only a real push shows whether"
             " qlop may write to it."
         )
-    limit = " Only a real push shows whether the branch is protected." if settings.git else ""
+    limit = (
+        " If the branch is protected, qlop pushes to branches of its own." if settings.git else ""
+    )
     return passed(f"qlop has write access to {place}, to keep changes from the GUI.{limit}")
 
 

@@ -116,6 +116,8 @@ def patch_lines(patch: Patch) -> list[Line]:
     if patch.commit is not None:
         done = f"pushed the commit {patch.commit:.10}" if patch.commit else "saved the edit"
         lines.append(line(Span(f"qlop has {done}.", Tone.GOOD)))
+    if patch.next_step:
+        lines.append(line(Span(patch.next_step, Tone.WARN)))
     return lines
 
 

@@ -89,14 +89,16 @@ def run(
     edit = _forget if only_deleted else partial(_keep, is_named=bool(names))
     for name in (own or daemon).choose(names):
         offer = edit(own or daemon, name, how)
-        if offer.refusal and offer.patch.problem:  # Only a push shows that a branch is protected.
+        if offer.refusal and offer.patch.problem:  # Only a push shows what the server allows.
             own = _OwnFiles(given, None, offer.refusal)
             offer = edit(own, name, how)
         patch, root = offer.patch, own.root if own else Path()
         patches.append(patch)
         is_written = _is_edit(patch) and not how.dry_run
         document = import_changes.patch_document(patch, root, is_written=is_written)
-        documents.append({**document, "commit": patch.commit or None})
+        documents.append(
+            {**document, "commit": patch.commit or None, "next_step": patch.next_step}
+        )
         if patch.problem:
             error = import_changes.error_of(patch, root)
             terminal.show_error(f"{name}: {error}", error.remedy)

@@ -15,8 +15,10 @@ from qlop.model.messages.remedy import Remedy, command
 
 def write(
     socket: Path, guests: Mapping[VmId, str], wishes: Wishes, reason: str, *, dry_run: bool
-) -> None:
+) -> set[VmId]:
     """Commit a manifest for each guest, and wait until the daemon uses them.
+
+    Return the guests whose manifests wait for a merge instead.
 
     Raises:
         CommandError: if a guest gets no manifest.
@@ -24,6 +26,7 @@ def write(
     daemon = DaemonEdits(socket, reason)
     if refusal := daemon.refusal():
         raise _by_hand(guests, refusal)
+    unmerged = set()
     for vmid in guests:
         offer = daemon.add(vmid, wishes, write=not dry_run)
         if offer.refusal:
@@ -33,10 +36,13 @@ def write(
         terminal.show_on_stderr(
             patch_lines(offer.patch if dry_run else replace(offer.patch, diff=""))
         )
+        if offer.patch.next_step:
+            unmerged.add(vmid)
     if dry_run:
         terminal.show_note("Nothing was written, because of --dry-run.")
     else:
         fresh_manifests.refresh(socket)
+    return unmerged
 
 
 def _by_hand(guests: Mapping[VmId, str], refusal: str) -> CommandError:

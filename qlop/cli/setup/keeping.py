@@ -20,6 +20,7 @@ from qlop.manifest.load import load
 from qlop.manifest.yaml.paths import value_at
 from qlop.model.desired.manifest_edit import ManifestEdit, WriteError
 from qlop.model.desired.manifest_files import SourceTree
+from qlop.model.desired.own_branch import OwnBranch, Purpose
 from qlop.model.units import counted
 from qlop.sources import writers
 from qlop.sources.write import receiver, rules
@@ -91,6 +92,9 @@ def offer_for_all(config: Path, dialog: Dialog) -> None:
             terminal.say(f"The manifests are unchanged. For `byHand: keep` in {count}: {again}")
             return
         commit = asyncio.run(writer.write_all(_edits))
+    if isinstance(commit, OwnBranch):
+        terminal.say(f"qlop has pushed `byHand: keep` for {count}. {commit.next_step}")
+        return
     terminal.say(f"`byHand: keep` is now in {count}.")
     if commit:
         terminal.say(f"This is commit {commit:.10}. Run `git pull --rebase` in your clone.")
@@ -126,8 +130,11 @@ async def _edits(tree: SourceTree) -> list[ManifestEdit]:
                 remedy = "Write `byHand: keep` there yourself, and run this command again."
                 raise CommandError(f"{file}: {error}", remedy) from error
     subject = "Keep the changes that people make in PVE"
+    purpose = Purpose(topic="by_hand")  # No service has such a name.
     return [
-        ManifestEdit(file=file, content=content, author=user_name(), subject=subject)
+        ManifestEdit(
+            file=file, content=content, author=user_name(), subject=subject, purpose=purpose
+        )
         for file, content in new.items()
     ]
 

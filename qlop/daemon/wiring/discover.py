@@ -17,6 +17,7 @@ from qlop.features.discovery.run.listed import ListedChecks
 from qlop.features.discovery.run.steps import Site, Steps
 from qlop.model.desired.manifest_edit import ManifestEdit
 from qlop.model.desired.manifest_files import SourceTree
+from qlop.model.desired.own_branch import Purpose, commit_in, next_step_after
 from qlop.model.guest.added_checks import AddedChecks, EditedManifest
 from qlop.model.messages.command_error import CommandError
 from qlop.model.messages.text import first_names
@@ -92,12 +93,18 @@ async def _commit(
     async def editor(tree: SourceTree) -> list[ManifestEdit]:
         patches[:] = await process.patches_of(tree, added, folder)
         edited = [one for one in patches if one.diff]
-        subject = f"Add health checks to {first_names([one.service for one in edited], 3)}"
+        services = [patch.service for patch in edited]
+        subject = f"Add health checks to {first_names(services, 3)}"
+        purpose = Purpose(topic="_".join([*services[:3], "checks"]))  # No service has such a name.
         contents = {one.file: one.content for one in edited}
         return [
-            ManifestEdit(file=file, content=content, author=by, subject=subject)
+            ManifestEdit(file=file, content=content, author=by, subject=subject, purpose=purpose)
             for file, content in contents.items()
         ]
 
-    commit = await keeper.write_all(editor, by)
-    return [replace(one, commit=commit or "") if one.diff else one for one in patches]
+    written = await keeper.write_all(editor, by)
+    commit, next_step = commit_in(written) or "", next_step_after(written)
+    return [
+        replace(patch, commit=commit, next_step=next_step) if patch.diff else patch
+        for patch in patches
+    ]

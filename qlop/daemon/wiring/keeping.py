@@ -9,11 +9,14 @@ from qlop.cycle.controller.cycle import CycleResult
 from qlop.cycle.controller.keep import process
 from qlop.cycle.controller.keep.edited_guest import EditedGuest
 from qlop.cycle.controller.keep.keeper import Keeper, SlowWork
+from qlop.cycle.controller.keep.tidying import Tidying
 from qlop.cycle.planner import planner
 from qlop.model.desired.manifest_edit import ManifestEdit
 from qlop.model.desired.manifest_files import SourceTree
+from qlop.model.desired.own_branch import OwnBranch, Written, commit_in
 from qlop.model.desired.patch import Patch, Wishes
 from qlop.reporting.audit_trail.writer import Trail
+from qlop.sources.write.git_writer import GitWriter
 from qlop.sources.writers import writer_for
 
 
@@ -33,12 +36,16 @@ def keeper_for(
             source = tree or (await manifests_at("") if git else settings.desired_state)
             return await process.patch_of(source, live, wishes, (git.path or "") if git else "")
 
-    def record(edit: ManifestEdit, commit: str, by: str) -> None:
+    def record(edit: ManifestEdit, written: Written, by: str) -> None:
         facts = {"file": edit.file, "summary": edit.subject, "by": by or "qlop"}
-        trail.write("manifest-written", {**facts, "commit": commit or None})
+        if isinstance(written, OwnBranch):
+            facts["branch"] = written.name
+        trail.write("manifest-written", {**facts, "commit": commit_in(written) or None})
 
+    writer = writer_for(settings)
     return Keeper(
-        writer=writer_for(settings),
+        writer=writer,
+        tidying=Tidying(writer) if isinstance(writer, GitWriter) else None,
         wait=settings.keep.wait,
         work=SlowWork(
             load=process.desired_in,

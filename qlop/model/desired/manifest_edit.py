@@ -4,6 +4,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import field
 
 from qlop.model.desired.manifest_files import SourceTree
+from qlop.model.desired.own_branch import Purpose
 from qlop.model.value_class import value_class
 
 
@@ -18,6 +19,8 @@ class ManifestEdit:
     author: str
     subject: str
     body: str = ""
+    purpose: Purpose | None = None
+    """With it, the commit gets a branch of its own if the server protects the manifests."""
 
 
 Editor = Callable[[SourceTree], Awaitable[ManifestEdit | None]]

@@ -1,8 +1,9 @@
 """Describe the edit of a manifest that keeps the changes which people have made to a guest."""
 
 from collections.abc import Mapping
-from dataclasses import field
+from dataclasses import field, replace
 
+from qlop.model.desired.own_branch import Written, commit_in, next_step_after
 from qlop.model.value_class import value_class
 
 
@@ -46,5 +47,11 @@ class Patch:
     """The keys that keep edited jobs, moves and deleted snapshots, with their values."""
     commit: str | None = None
     """If the daemon has stored the edit: its commit, or an empty text without git."""
+    next_step: str = ""
+    """If that commit waits in a branch: what a person has to do."""
     is_refused: bool = False
     """The problem is that the daemon may not write. A person can make the edit."""
+
+    def as_written(self, written: Written) -> Patch:
+        """Return the patch with the result of the writer."""
+        return replace(self, commit=commit_in(written), next_step=next_step_after(written))

@@ -56,6 +56,8 @@ class EditedManifest:
     problem: str = ""
     notes: tuple[str, ...] = ()
     commit: str = ""
+    next_step: str = ""
+    """If that commit waits in a branch: what a person has to do."""
 
 
 def is_covered(check: NetworkCheck, existing: Iterable[Check]) -> bool:

@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from dataclasses import field
 from datetime import datetime, timedelta
 
+from qlop.model.desired.own_branch import Kind, OwnBranch
 from qlop.model.history.by_hand import HandChange, Watched
 from qlop.model.ids import ActionId, GuestName
 from qlop.model.value_class import value_class
@@ -43,6 +44,14 @@ class Writing:
     """A forced push has removed commits lately."""
     sent: Mapping[GuestName, datetime] = field(default_factory=dict)
     """The last commit for each guest has the changes that were open at this time."""
+    branches: tuple[OwnBranch, ...] = ()
+
+    def branch_of(self, guest: Watched) -> OwnBranch | None:
+        """Return the branch in which changes of a guest wait for their merge."""
+        for branch in self.branches:
+            if branch.purpose.kind is Kind.KEEP and branch.purpose.subject == guest.name:
+                return branch
+        return None
 
     def obstacle_of(self, guest: Watched) -> Obstacle | None:
         """Return the obstacle of exactly the changes that a guest has now."""
@@ -56,6 +65,8 @@ class Keeping:
 
     remedy: str = ""
     """The sentence with the command that keeps them."""
+    version: str = ""
+    """It identifies the open changes, and the values that the manifest has for them."""
     why_asked: str = ""
     """Why ``byHand: keep`` leaves them to a person, in sentences."""
     is_answered: bool = False

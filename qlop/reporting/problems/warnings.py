@@ -36,6 +36,8 @@ WITH_SUBJECT: Final[Mapping[str, Kind]] = {
     codes.TOKEN_EXPIRES: Kind(Proof.CLUSTER),
     codes.ENDPOINT_REFUSED: Kind(Proof.CLUSTER),
     codes.CERTIFICATE_EXPIRES: Kind(Proof.CLUSTER),
+    codes.BRANCH_WAITS: Kind(Proof.CLUSTER, Topic.HOLDS),
+    codes.BRANCH_LEFT: Kind(Proof.CLUSTER, Topic.HOLDS),
     codes.BACKUPS_LEFT_BEHIND: Kind(Proof.SAVED, Topic.BACKUPS),
     codes.MOVE_BACK: Kind(Proof.NODE_BACK, Topic.OUTAGES, Delay.SHORT),
     codes.NEVER_OFF: Kind(Proof.NODE_BACK, Topic.OUTAGES, Delay.SHORT),

@@ -21,6 +21,7 @@ def offer_document(offer: Offer) -> Document:
         "effects": [*patch.effects],
         "is_complete": patch.is_complete,
         "commit": patch.commit,
+        "next_step": patch.next_step,
         "version": version_of(patch),
         "is_removal": offer.is_removal,
         "refusal": offer.refusal,
@@ -43,5 +44,6 @@ def parse_offer(sent: Mapping[str, Plain]) -> Offer:
         notes=texts(sent["notes"]),
         is_complete=bool(sent["is_complete"]),
         commit=None if sent["commit"] is None else str(sent["commit"]),
+        next_step=str(sent.get("next_step", "")),
     )
     return Offer(patch=patch, is_removal=bool(sent["is_removal"]), refusal=str(sent["refusal"]))

@@ -7,9 +7,11 @@ All open changes of a guest are one commit, or one question.
 from collections.abc import Iterator
 from dataclasses import replace
 from datetime import timedelta
+from hashlib import sha256
 
 from qlop.model.action.action import RebootGuest
 from qlop.model.desired.change_policy import POWER, ChangeMode
+from qlop.model.desired.own_branch import OwnBranch
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest import wording
 from qlop.model.guest.impact import Impact
@@ -68,14 +70,17 @@ def decide(builder: PlanBuilder, live: Fields, found: Watched, *, is_answered: b
     obstacle = inputs.writing.obstacle_of(found)
     asked = Keeping(
         remedy=_remedy(builder, live, found),
+        version=_version(live, found),
         is_answered=is_answered,
         own_reboot=_own_reboot(builder, found),
         left_out=tuple(_left_out(builder, live)),
     )
+    branch = inputs.writing.branch_of(found)
+    asked = _with_branch(asked, branch) if branch else asked
     if not live.want.change_policy.keeps_by_hand:
         return asked
     asked = replace(asked, restless=tuple(_restless(builder, live, found)))
-    if is_answered or not found.open:
+    if is_answered or not found.open or (branch and branch.has(asked.version)):
         return asked
     # One answer settles all changes of a guest, so the question must show every objection.
     objections = (*_objections(builder, live, found, asked), inputs.why_unwritable)
@@ -87,11 +92,38 @@ def decide(builder: PlanBuilder, live: Fields, found: Watched, *, is_answered: b
     if not later and due != found.changes:
         builder.watched[found.vmid] = replace(found, changes=due)
         builder.replan_at(inputs.now)  # The journal must have this before the write.
-    if obstacle is not None and not obstacle.is_outage:
+    is_asked = branch is not None and not branch.is_deleted
+    if obstacle is not None and (is_asked or not obstacle.is_outage):
         why = f"qlop could not keep this by itself. {obstacle.why}"
         return replace(asked, why_asked=why, is_due=not later)
+    if branch is not None and is_asked:
+        remedy = f"To keep it, {branch.merge_text}."
+        why = sentence(f"qlop updates that branch {later or 'now'}")
+        return replace(asked, remedy=remedy, why_asked=why, is_due=not later)
     _hold(builder, live, found, later, obstacle)
     return replace(asked, is_automatic=True, is_due=not later)
+
+
+def _version(live: Fields, found: Watched) -> str:
+    """Return a text that changes with each edit. It is public, so no value of PVE is in it."""
+    edits = sorted(
+        f"{change.field} {int(change.noticed_at.timestamp())} {origin.wanted(live, change.field)}"
+        for change in found.open
+    )
+    return sha256("\n".join(edits).encode()).hexdigest()[:12]
+
+
+def _with_branch(asked: Keeping, branch: OwnBranch) -> Keeping:
+    """Return a question that says what has become of qlop's commit."""
+    if branch.is_deleted:
+        if not branch.has(asked.version):
+            return asked
+        why = f"The branch {branch.name} was deleted, so qlop does not push this again by itself."
+    elif branch.has(asked.version):
+        return replace(asked, remedy=f"To keep it, {branch.merge_text}.")
+    else:
+        why = f"The request {branch.link or branch.name} has an earlier edit."
+    return replace(asked, remedy=Remedy(asked.remedy, " ", why))
 
 
 def _remedy(builder: PlanBuilder, live: Fields, found: Watched) -> str:

@@ -5,11 +5,18 @@ from typing import Final
 
 from qlop.model.desired.commit import QLOP_ADDRESS
 from qlop.model.desired.manifest_edit import ManifestEdit
+from qlop.model.desired.own_branch import Kind, Purpose
 
 COMMITTER: Final = f"qlop <{QLOP_ADDRESS}>"
 NAME_MAX: Final = 100
 LINE_MAX: Final = 200
 LINES_MAX: Final = 100
+
+_TRAILER: Final = "Qlop-Change:"
+_KINDS: Final = "|".join(kind.value for kind in Kind)
+_PURPOSE: Final = re.compile(
+    rf"^{_TRAILER} ({_KINDS})(?: ([\w.-]+))?(?: (\w+))?$", re.MULTILINE | re.ASCII
+)
 
 _ORDERS: Final = (
     (r"\[([^\[\]]*\b(?:skip|ci)\b[^\[\]]*)\]", r"(\1)"),  # These skip a pipeline.
@@ -34,6 +41,21 @@ def message_of(edit: ManifestEdit) -> str:
     lines = [*lines[:LINES_MAX], "…"] if lines[LINES_MAX:] else lines
     body = "".join(f"  {_text(line)}".rstrip() + "\n" for line in lines)
     return f"{subject}\n\n{body}" if body else f"{subject}\n"
+
+
+def trailer_of(purpose: Purpose) -> str:
+    """Return the end of the message on a branch of qlop."""
+    words = (_TRAILER, purpose.kind.value, purpose.subject, purpose.version)
+    return f"\n{' '.join(words).rstrip()}\n"
+
+
+def purpose_in(messages: str, topic: str) -> Purpose | None:
+    """Return the purpose in the first trailer, None without one."""
+    match = _PURPOSE.search(messages)
+    if match is None:
+        return None
+    kind, subject, version = match.groups("")
+    return Purpose(topic=topic, kind=Kind(kind), subject=subject, version=version)
 
 
 def _text(text: str) -> str:

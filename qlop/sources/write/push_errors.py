@@ -6,6 +6,7 @@ from typing import Final
 
 from qlop.adapters.settings.git import GitSettings
 from qlop.model.desired.manifest_edit import WriteError
+from qlop.model.desired.own_branch import OwnBranch
 from qlop.model.messages.remedy import Remedy, command
 from qlop.model.messages.text import sentence
 from qlop.sources.git_command import MESSAGE_LENGTH_MAX, GitError
@@ -23,15 +24,10 @@ _NO_RIGHT: Final = re.compile(
     r"|unable to create temporary object directory|unable to migrate objects",
     re.IGNORECASE,
 )
-_NOT_KEPT: Final = "If that rule must stay, turn keep.write off."
+_MOVED: Final = "returned error: 301"
 _LASTING: Final = {
-    # No list of allowed keys lifts the first two rules of Gitea and Forgejo.
-    "protected from unverified commit": "qlop does not sign its commits. On the git server, let"
-    f" this branch accept unsigned commits. {_NOT_KEPT}",
-    "protected from changing file": "On the git server, remove the manifests from the protected"
-    f" files of this branch. {_NOT_KEPT}",
     "archived": "The repository is archived. Unarchive it, or write another one into git.url.",
-    "returned error: 301": "The repository has moved. Write its new address into git.url.",
+    _MOVED: "The repository has moved. Write its new address into git.url.",
     "ssh key has expired": "Create a new key for git.key_file, and add it to the git server.",
     "project you were looking for could not be found": "Check git.url, and whether qlop's key or"
     " token has access to the repository.",
@@ -44,7 +40,17 @@ _DECORATION: Final = re.compile(
 )
 
 
-def explained(error: GitError, git: GitSettings, verb: str = "push to") -> WriteError:
+def is_rejected(error: GitError) -> bool:
+    """Return whether a rule of the server has refused a push. It may not hold for other branches."""
+    rejected = _REJECTED.search(error.output)
+    if rejected is None or "checked out" in rejected[1]:
+        return False
+    return not (_OUTAGE.search(error.output) or _LOCK.search(error.output))
+
+
+def explained(
+    error: GitError, git: GitSettings, verb: str = "push to", branch: str = ""
+) -> WriteError:
     """Return why a fetch or a push has failed, in the words of the server."""
     said = error.output.replace(git.url, "")
     rejected = _REJECTED.search(said)
@@ -52,12 +58,15 @@ def explained(error: GitError, git: GitSettings, verb: str = "push to") -> Write
         _reason(error.output) or (rejected[1] if rejected else str(error)), git
     )
     reason = "".join(filter(str.isprintable, reason))[:MESSAGE_LENGTH_MAX]
-    message = sentence(f"The daemon can't {verb} the {git.ref_text}: {reason}")
+    target = f"branch {branch}" if branch else git.ref_text
+    message = sentence(f"The daemon can't {verb} the {target}: {reason}")
     if lock := _LOCK.search(error.output):
         hint = f"If no git command is running on the server, delete {lock[1]} there."
         return WriteError(message, hint, is_refusal=False)
     if _OUTAGE.search(said):
         return WriteError(message, error.hint, is_refusal=False)
+    if _MOVED in said and error.hint:
+        return WriteError(message, sentence(error.hint), is_refusal=True)
     for words, hint in _LASTING.items():
         if words in said.lower():
             return WriteError(message, hint, is_refusal=True)
@@ -65,12 +74,24 @@ def explained(error: GitError, git: GitSettings, verb: str = "push to") -> Write
         message = f"The {git.ref_text} is checked out in {git.url}, so git accepts no push to it."
         hint = "Set git.url to a bare repository, or name this folder in desired_state instead."
     elif rejected and not _NO_RIGHT.search(said):
-        hint = "On the git server, exempt qlop's key or token from this rule."
+        hint = "Let the server accept qlop's own branches, qlop/*, or turn keep.write off."
     elif _NO_RIGHT.search(said) or "couldn't find remote ref" in said:
         hint = sentence(error.hint) if error.hint else _access_hint(git)
     else:
         return WriteError(message, error.hint, is_refusal=False)
     return WriteError(message, hint, is_refusal=True)
+
+
+def of_a_person(branch: str) -> WriteError:
+    """Return the error for a branch that qlop must not overwrite."""
+    message = f"The branch {branch} has a commit of a person, so qlop does not change it."
+    return WriteError(message, "Merge that branch if you need it, and delete it.", is_refusal=True)
+
+
+def taken(branch: OwnBranch) -> WriteError:
+    """Return the error for a second edit of a service."""
+    message = "Another edit of this service waits for its merge."
+    return WriteError(message, f"First {branch.merge_text}.", is_refusal=True)
 
 
 def _without_token(text: str, git: GitSettings) -> str:

@@ -250,8 +250,7 @@ def test_kill_after_each_step_leads_to_one_commit(clone: Clone, tmp_path: Path) 
 @pytest.mark.parametrize(
     ("form", "reason", "advice"),
     [
-        (HOOK, "branch main is protected from unverified commit 1a", "accept unsigned commits"),
-        (HOOK, "branch main is protected from changing file a.yaml", "protected files"),
+        (HOOK, "branch main is protected from unverified commit 1a", "qlop's own branches"),
         (SSH, "Repo: it/cluster is archived", "Unarchive it"),
         (SSH, "Your SSH key has expired", "Create a new key"),
         (SSH, "The project you were looking for could not be found", "Check git.url"),

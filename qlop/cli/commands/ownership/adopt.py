@@ -1,6 +1,6 @@
 """``qlop adopt`` and ``qlop release``: start and stop managing existing guests."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Annotated
 
 import typer
@@ -55,8 +55,8 @@ def adopt(
     running. With the setting `keep.write`, the daemon first commits a manifest for each named
     guest that has none.
 
-    Exit codes: 0 all guests were adopted, 3 some guests differ from their manifests and were not
-    adopted.
+    Exit codes: 0 all guests were adopted, 3 some guests were not adopted, because they differ from
+    their manifests, or because these wait for a merge.
     """
     if not names and not everything:
         raise typer.BadParameter("name the guests, or use --all")
@@ -64,11 +64,12 @@ def adopt(
     fresh_manifests.refresh(settings.socket_file)
     names = [] if everything else names or []
     chosen, new, checked, cache = _adoptable(settings, names)
+    unmerged: Collection[int] = ()
     if new:
-        wishes = Wishes(notes=notes)
-        new_manifests.write(settings.socket_file, new, wishes, given.reason, dry_run=dry_run)
-    if new and not dry_run:
-        vmids = [*(one.vmid for one in chosen), *new]
+        socket, wishes = settings.socket_file, Wishes(notes=notes)
+        unmerged = new_manifests.write(socket, new, wishes, given.reason, dry_run=dry_run)
+    if not dry_run and (written := [vmid for vmid in new if vmid not in unmerged]):
+        vmids = [*(one.vmid for one in chosen), *written]
         chosen, new, checked, cache = _adoptable(settings, [*map(str, vmids)])
         if new:
             raise CommandError("the new manifests are not in force yet", "run this command again")
@@ -79,7 +80,8 @@ def adopt(
             adoption_lines(chosen) or [line("no manifest has the VMID of an unmanaged guest")]
         )
     fitting = [preview for preview in chosen if preview.fits]
-    outcome = options.CONVERGED if len(fitting) == len(chosen) else options.HELD
+    is_complete = len(fitting) == len(chosen) and not unmerged
+    outcome = options.CONVERGED if is_complete else options.HELD
     if dry_run or not fitting:
         return outcome
     orders = [

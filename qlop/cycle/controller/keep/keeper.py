@@ -12,15 +12,18 @@ from qlop.cycle.controller.cycle import CycleResult
 from qlop.cycle.controller.keep import commit
 from qlop.cycle.controller.keep.edited_guest import EditedGuest
 from qlop.cycle.controller.keep.live_guest import LiveGuest, is_unnamed, live_guest
+from qlop.cycle.controller.keep.tidying import Tidying
 from qlop.model import bugs
 from qlop.model.bugs import Part, PartKind
 from qlop.model.desired.manifest_edit import BulkEditor, Editor, ManifestEdit, WriteError
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.desired.offer import as_seen
+from qlop.model.desired.own_branch import Kind, Purpose, Written, commit_in
 from qlop.model.desired.patch import Patch, Wishes
 from qlop.model.desired.state import Desired
 from qlop.model.history.by_hand import HandChange, HandState
 from qlop.model.ids import GuestName
+from qlop.model.messages.finding import Finding
 from qlop.model.messages.text import first_names, sentence
 from qlop.model.plan.keeping import LeftOut, Obstacle, Writing
 from qlop.model.plan.plan import Plan, PlanInput
@@ -63,11 +66,12 @@ class Keeper:
     wait: timedelta
     work: SlowWork
     last: Callable[[], CycleResult | None]
-    on_written: Callable[[ManifestEdit, str, str], None]
+    on_written: Callable[[ManifestEdit, Written, str], None]
     """Gets the edit, its commit, and the person who has asked for it."""
     on_attempt: Callable[[], None]
     """Lets the daemon read the manifests, and make a new plan."""
     was_rewritten: Callable[[], bool] = bool
+    tidying: Tidying | None = None
     _obstacles: dict[GuestName, Obstacle] = field(default_factory=dict)
     _left_out: dict[GuestName, dict[str, LeftOut]] = field(default_factory=dict)
     _paused: dict[GuestName, tuple[tuple[HandChange, ...], datetime]] = field(default_factory=dict)
@@ -100,7 +104,15 @@ class Keeper:
             left_out={name: (*known.values(),) for name, known in self._left_out.items()},
             was_rewritten=self.was_rewritten(),
             sent={**self._sent},
+            branches=self.tidying.branches if self.tidying else (),
         )
+
+    def findings(self) -> tuple[Finding, ...]:
+        """Return the warnings about qlop's own branches. A standby does not follow them."""
+        last = self.last()
+        if self.tidying is None or (last is not None and not last.status.leading):
+            return ()
+        return self.tidying.findings()
 
     def note_cycle(self) -> None:
         """Look at the new plan."""
@@ -111,11 +123,22 @@ class Keeper:
         while True:
             await progress.rest(self._cycled.wait())
             self._cycled.clear()
+            if await self._tidy():
+                self.on_attempt()  # The plan was made for other branches.
+                continue
             last = self.last()
             if last and last.plan:
                 for name in last.plan.keeping:
                     await self._keep_if_due(name)
                     progress.made()
+
+    async def _tidy(self) -> bool:
+        """Return whether qlop's own branches have changed on the server."""
+        async with self._lock:
+            last = self.last()
+            if self.tidying is None or self.refusal or not (last and last.inputs and last.plan):
+                return False
+            return await self.tidying.run_if_due(last.inputs, last.plan)
 
     async def patch(self, name: GuestName, wishes: Wishes) -> Patch:
         """Return the edit that keeps the changes of a guest. Nothing is written."""
@@ -133,7 +156,7 @@ class Keeper:
         except WriteError as error:
             return unwritten(name, error)
 
-    async def write(self, editor: Editor, by: str) -> str | None:
+    async def write(self, editor: Editor, by: str) -> Written:
         """Store an edit as ``ManifestWriter`` does, unless this daemon must not write now."""
         edits: list[ManifestEdit] = []
 
@@ -145,7 +168,7 @@ class Keeper:
 
         return await self._store(lambda: self.writer.write(guarded), edits, by)
 
-    async def write_all(self, editor: BulkEditor, by: str) -> str | None:
+    async def write_all(self, editor: BulkEditor, by: str) -> Written:
         """Store the edits of several files in the same way, for the person ``by``."""
         edits: list[ManifestEdit] = []
 
@@ -157,8 +180,8 @@ class Keeper:
         return await self._store(lambda: self.writer.write_all(guarded), edits, by)
 
     async def _store(
-        self, write: Callable[[], Awaitable[str | None]], edits: Sequence[ManifestEdit], by: str
-    ) -> str | None:
+        self, write: Callable[[], Awaitable[Written]], edits: Sequence[ManifestEdit], by: str
+    ) -> Written:
         async with self._lock:
             self._check()
             try:
@@ -168,7 +191,9 @@ class Keeper:
         if written is None:
             return None
         for edit in edits:
-            log.info("manifest written", file=edit.file, commit=written, by=by or "qlop")
+            log.info(
+                "manifest written", file=edit.file, commit=commit_in(written), by=by or "qlop"
+            )
             self.on_written(edit, written, by)
         return written
 
@@ -217,9 +242,10 @@ class Keeper:
     async def _keep(self, name: GuestName, wishes: Wishes, by: str, seen: str = "") -> Patch:
         last, live = self.last(), self._live(name)
         found = Patch(guest=name, problem=_UNCOMPARED)
-        if last is None or last.inputs is None or live is None:
+        if last is None or last.inputs is None or last.plan is None or live is None:
             return found
         inputs, changes = last.inputs, _open(live)
+        purpose = _purpose(inputs, last.plan, live)
         # Otherwise a job that is switched off for an hour would leave the manifest unasked.
         wanted = live if by else replace(live, around=())
 
@@ -239,12 +265,13 @@ class Keeper:
                 why = f"{name} or its manifest has just been changed."
                 raise WriteError(why, "See `qlop status`.", is_refusal=False)
             self._sent[name] = inputs.now
-            return commit.edit_of(found, live.replicas[name].kind, changes, by)
+            edit = commit.edit_of(found, live.replicas[name].kind, changes, by)
+            return replace(edit, purpose=purpose)
 
         written = await self.write(editor, by)
         if not found.problem:
             self._leave_out(name, found, _without_key(found, changes), inputs.now)
-        return replace(found, commit=written)
+        return found.as_written(written)
 
     def _leave_out(
         self, name: GuestName, patch: Patch, changes: Sequence[HandChange], now: datetime
@@ -299,6 +326,14 @@ def _due(last: CycleResult, name: GuestName) -> tuple[HandChange, ...]:
     watched = next(one for one in plan.by_hand if one.name == name)
     recorded = inputs.history.watched.get(watched.vmid)
     return watched.open if recorded is not None and recorded.open == watched.open else ()
+
+
+def _purpose(inputs: PlanInput, plan: Plan, live: LiveGuest) -> Purpose:
+    purpose = Purpose(topic=inputs.desired.guests[live.name].service, subject=live.name)
+    if _open(live):
+        choice = plan.keeping.get(live.name)
+        return replace(purpose, kind=Kind.KEEP, version=choice.version if choice else "")
+    return replace(purpose, kind=Kind.AROUND) if live.around else purpose
 
 
 def _open(live: LiveGuest) -> list[HandChange]:

@@ -88,7 +88,7 @@ class OwnershipRequests:
         if seen_identity != identity or not seen_edit:
             raise CommandError(OUTDATED)
         edit = await self.edits.add_as_read(vmid, Wishes(), replace(consent, seen=seen_edit))
-        if edit.patch.commit is None:
+        if edit.patch.commit is None or edit.patch.next_step:
             return OwnershipOffer(edit=edit)
         await self.load_manifests()
         inputs, _ = self.edits.cycle()

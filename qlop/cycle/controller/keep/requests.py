@@ -9,6 +9,7 @@ from qlop.cycle.controller.keep.keeper import Keeper, unwritten
 from qlop.model.desired.manifest_edit import ManifestEdit, WriteError
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.desired.offer import OUTDATED, Consent, Offer, as_seen, not_deleted
+from qlop.model.desired.own_branch import Kind, Purpose
 from qlop.model.desired.patch import Patch, Wishes
 from qlop.model.ids import GuestName, VmId
 from qlop.model.messages.command_error import CommandError
@@ -64,7 +65,8 @@ class Requests:
             guest = NewGuest(name=str(vmid), inputs=self.cycle()[0], vmid=vmid)
             return await self.keeper.work.patch(tree, guest, wishes)
 
-        return await self._write(str(vmid), make, f"add guest {vmid}, created in PVE", consent)
+        purpose = Purpose(topic="", kind=Kind.ADD, subject=str(vmid))
+        return await self._write(purpose, make, f"add guest {vmid}, created in PVE", consent)
 
     async def _remove(self, guest: DeletedGuest, consent: Consent | None) -> Offer:
         async def make(tree: SourceTree | None) -> Patch:
@@ -78,15 +80,18 @@ class Requests:
         if consent is not None:
             await self.look(())  # Somebody may have begun a restore during the question.
         how = "made a template" if guest.is_template else "deleted"
-        return await self._write(guest.name, make, f"remove the manifest, {how} in PVE", consent)
+        purpose = Purpose(topic=guest.service.name, kind=Kind.REMOVE, subject=guest.name)
+        return await self._write(purpose, make, f"remove the manifest, {how} in PVE", consent)
 
     async def _write(
         self,
-        name: str,
+        purpose: Purpose,
         make: Callable[[SourceTree | None], Awaitable[Patch]],
         subject: str,
         consent: Consent | None,
     ) -> Offer:
+        """Write the patch of ``make``. A new service gets its name, and so its topic, only there."""
+        name = purpose.subject
         if consent is None:
             try:
                 return Offer(patch=await make(None), refusal=self.refusal)
@@ -104,14 +109,15 @@ class Requests:
                 content=found.content or None,
                 author=consent.by,
                 subject=f"{found.guest}: {subject}",
+                purpose=replace(purpose, topic=purpose.topic or found.guest),
             )
 
         self.on_consent(name, consent)
         try:
-            commit = await self.keeper.write(editor, consent.by)
+            written = await self.keeper.write(editor, consent.by)
         except WriteError as error:
             return _result(unwritten(name, error))
-        return Offer(patch=replace(found, commit=commit))
+        return Offer(patch=found.as_written(written))
 
     def cycle(self) -> tuple[PlanInput, Plan]:
         """Return the input and the plan of the last cycle."""

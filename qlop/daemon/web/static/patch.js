@@ -67,12 +67,13 @@ export class KeepDialog extends Component {
     event.preventDefault();
     const confirmation = { write: true, seen: this.state.patch.version, ...Object.fromEntries(new FormData(event.target)) };
     this.setState({ isSent: true, error: "" });
-    const { problem, refusal, commit, is_ordered: isOrdered } = await this.send(confirmation);
+    const { problem, refusal, commit, next_step: nextStep, is_ordered: isOrdered } = await this.send(confirmation);
     if (refusal) return this.setState({ patch: { ...this.state.patch, refusal } });
     if (problem) {
       this.setState({ error: problem });
       return this.load();
     }
+    if (nextStep) return this.setState({ patch: { summary: nextStep, isPushed: true } }); // A notice would go before its link is copied.
     if (commit === null && !isOrdered) return this.load(); // Nothing was left to write, and the dialog says why.
     this.close();
     const kept = commit ? t("The change is kept in the commit {commit}.", { commit: commit.slice(0, 10) }) : t("The change is kept.");
@@ -126,7 +127,7 @@ export class KeepDialog extends Component {
         `}
         ${error && html`<p role="alert" class="text bad"><${Message} text=${error} /></p>`}
         <div class="buttons">
-          <button type="button" onClick=${this.close}>${t("Cancel")}</button>
+          <button type="button" onClick=${this.close}>${patch?.isPushed ? t("Close") : t("Cancel")}</button>
           ${mayWrite && html`<button class="primary" disabled=${isSent}>${action}</button>`}
         </div>
       </form>

@@ -82,6 +82,7 @@ def of_patch(patch: EditedManifest) -> Document:
         "file": patch.file or None,
         "diff": patch.diff,
         "commit": patch.commit or None,
+        "next_step": patch.next_step,
         "problem": patch.problem,
     }
 

@@ -120,6 +120,7 @@ def of_patches(patches: Sequence[EditedManifest]) -> list[Line]:
     return [
         *lines,
         line(Span(f"qlop has edited {files}{commit}.", Tone.GOOD)),
+        *([line(Span(edits[0].next_step, Tone.WARN))] if edits[0].next_step else []),
         line("The new checks only report. To let one decide, remove its `reportOnly: true`."),
     ]
 

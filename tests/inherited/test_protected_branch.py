@@ -1,0 +1,278 @@
+"""With a protected ``main``, each commit of qlop waits in a branch until a person merges it."""
+
+import contextlib
+import json
+import shutil
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from qlop.model.desired.offer import Consent
+from tests.inherited.site import InheritedSite, adopted
+from tests.sources.write import protection
+
+pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(300)]  # runs a daemon
+BRANCH = "qlop/main/erp-app"
+LINK = f"{protection.LINKS}{BRANCH}"
+KEPT_S = 300
+MERGES = {
+    "merge": f"git merge -q --no-ff --no-edit origin/{BRANCH}",
+    "squash": f"git merge -q --squash origin/{BRANCH} >/dev/null && git commit -qm Squashed",
+    "rebase": f"git cherry-pick origin/{BRANCH} >/dev/null",
+}
+
+
+@contextlib.contextmanager
+def protected(root: Path, *names: str, by_hand: str = "keep") -> Iterator[InheritedSite]:
+    keeps = by_hand == "keep"
+    settings = "" if keeps else "keep: {write: true}"
+    with adopted(root, *(names or ["erp-app"]), keeps=keeps, settings=settings) as site:
+        protection.protect(root / "cluster.git")
+        yield site
+
+
+def server(site: InheritedSite, *words: str) -> str:
+    return subprocess.check_output(["git", "-C", site.root / "cluster.git", *words], text=True)
+
+
+def branches(site: InheritedSite) -> list[str]:
+    return server(site, "for-each-ref", "--format=%(refname:short)", "refs/heads/qlop").split()
+
+
+def pushes(site: InheritedSite) -> list[str]:
+    return protection.pushes(site.root / "cluster.git")
+
+
+def shown(site: InheritedSite, command: str = "qlop status") -> str:
+    return " ".join(site.type(command).split())
+
+
+def asks(site: InheritedSite) -> list[object]:
+    return json.loads(site.type("qlop status --json"))["asks"]
+
+
+def merge(site: InheritedSite, how: str = MERGES["merge"]) -> None:
+    site.type(f"git pull -q && {how} && git push -q 2>/dev/null")
+    site.sleep_through(180)
+
+
+def edit(site: InheritedSite, wait_s: float = KEPT_S, **values: str) -> None:
+    site.in_gui("erp-app", "PUT", "/config", **values)
+    site.sleep_through(wait_s)
+
+
+def memory(site: InheritedSite) -> str:
+    guest = site.guest("erp-app")
+    return {**guest.config, **guest.pending}["memory"]
+
+
+@pytest.mark.parametrize("how", MERGES)
+def test_merge_ends_the_question_and_changes_no_guest(tmp_path, how):
+    with protected(tmp_path) as site:
+        edit(site, memory="12288")
+        assert "memory: 12GiB" in server(site, "show", f"{BRANCH}:erp-app.yaml")
+        assert LINK in shown(site)
+        assert LINK in shown(site, "qlop explain erp-app")
+        site.type("echo Ours >README")
+        site.push("Add a file")
+        tasks = site.tasks("erp-app")
+
+        merge(site, MERGES[how])
+
+        assert (branches(site), memory(site), site.tasks("erp-app")) == ([], "12288", tasks)
+        assert "changed in PVE. Keep" not in shown(site)
+        assert BRANCH not in shown(site)
+        assert pushes(site) == ["main", BRANCH, BRANCH]
+
+
+def test_question_is_told_once_and_outlasts_a_restart_and_a_takeover(tmp_path):
+    with protected(tmp_path) as site:
+        edit(site, 1800, memory="12288")
+        site.stop_daemon()
+        site.start_daemon()
+        assert LINK in shown(site)
+        assert LINK in shown(site, "qlop keep erp-app")
+        site.sleep_through(600)
+        assert len(site.told(LINK)) == len(site.titles()) == 1
+
+        site.stop_daemon()
+        (stored,) = tmp_path.rglob("branches.json")
+        shutil.rmtree(stored.parent)
+        site.start_daemon()
+        site.sleep_through(600)
+
+        assert f"merge the branch {BRANCH} with a pull request" in shown(site)
+        assert len(site.titles()) == 1
+
+        site.do("guest 104 crash", wait_s=600)
+        print(site.messages)
+        assert site.guest("erp-app").is_running
+        assert (pushes(site), memory(site)) == (["main", BRANCH], "12288")
+
+
+def test_branch_follows_further_edits_and_main_and_goes_with_the_undo(tmp_path):
+    with protected(tmp_path) as site:
+        before = memory(site)
+        edit(site, memory="12288")
+        edit(site, 30, memory="16384")
+        assert LINK in shown(site)
+        site.sleep_through(KEPT_S)
+        assert "memory: 16GiB" in server(site, "show", f"{BRANCH}:erp-app.yaml")
+
+        site.add("erp-app", "changes: {fields: {tags: ignore}}")
+        site.sleep_through(KEPT_S)
+        assert server(site, "rev-parse", f"{BRANCH}^") == server(site, "rev-parse", "main")
+        assert "memory: 16GiB" in server(site, "show", f"{BRANCH}:erp-app.yaml")
+
+        site.type("qlop undo erp-app")
+        site.sleep_through(KEPT_S)
+
+        assert (branches(site), memory(site), asks(site)) == ([], before, [])
+        assert pushes(site) == ["main", *[BRANCH] * 4]
+
+
+def test_commit_of_a_person_outlasts_a_further_edit_and_the_undo(tmp_path):
+    with protected(tmp_path) as site:
+        edit(site, memory="12288")
+        site.type(
+            f"git fetch -q && git switch -q {BRANCH} && git commit -q --amend --no-edit"
+            " && git push -qf 2>/dev/null"
+        )
+        theirs = server(site, "rev-parse", BRANCH)
+        site.sleep_through(120)
+        assert LINK in shown(site)
+
+        edit(site, 1800, memory="16384")
+        assert "has a commit of a person" in shown(site)
+        assert LINK in shown(site)
+        site.type("qlop undo erp-app")
+        site.sleep_through(KEPT_S)
+
+        assert (server(site, "rev-parse", BRANCH), asks(site)) == (theirs, [])
+        assert pushes(site) == ["main", BRANCH]
+
+
+def test_closed_request_comes_again_only_if_a_person_asks(tmp_path):
+    with protected(tmp_path) as site:
+        edit(site, memory="12288")
+        server(site, "branch", "-D", BRANCH)
+        site.sleep_through(120)
+        site.stop_daemon()
+        site.start_daemon()
+        site.sleep_through(1800)
+        assert f"The branch {BRANCH} was deleted" in shown(site)
+        assert (branches(site), memory(site)) == ([], "12288")
+
+        assert LINK in shown(site, "qlop keep erp-app")
+
+        assert branches(site) == [BRANCH]
+        assert LINK in shown(site)
+
+
+def test_with_ask_only_a_person_updates_the_branch(tmp_path):
+    with protected(tmp_path, by_hand="ask") as site:
+        before = memory(site)
+        edit(site, memory="12288")
+        assert branches(site) == []
+        assert LINK in json.loads(site.type("qlop keep erp-app --json"))[0]["next_step"]
+        assert f"To keep it, open {LINK}" in shown(site)
+
+        edit(site, memory="16384")
+        assert f"{LINK} has an earlier edit" in shown(site)
+        site.type("qlop keep erp-app")
+        assert "memory: 16GiB" in server(site, "show", f"{BRANCH}:erp-app.yaml")
+
+        edit(site, memory=before)
+        assert (branches(site), asks(site)) == ([], [])
+
+
+def test_adoption_and_removal_say_what_is_left(tmp_path):
+    branch = "qlop/main/crm"
+    squash = MERGES["squash"].replace(BRANCH, branch)
+    with protected(tmp_path) as site:
+        site.as_root("qm create 150 --name crm --memory 1024")
+        ownership = site.daemon.ownership
+        seen = site._beside(ownership.adopt(150, None)).version  # noqa: SLF001 - as the page does
+        done = site._beside(ownership.adopt(150, Consent(by="ani", seen=seen)))  # noqa: SLF001
+        assert (done.is_ordered, "qlop adopt 150" in done.edit.patch.next_step) == (False, True)
+        assert protection.LINKS + branch in shown(site, "qlop adopt crm")
+        assert site.exit_code == 3
+        assert protection.LINKS + branch in shown(site)
+
+        merge(site, squash)
+        assert "Run `qlop adopt" in shown(site)
+        assert (branches(site), len(site.cluster.world.guests)) == ([], 2)
+        site.type("qlop adopt crm")
+        assert "qlop/v1" in site.guest("crm").config["description"]
+
+        site.in_gui("crm", "DELETE")
+        site.sleep_through(KEPT_S)
+        assert protection.LINKS + branch in shown(site, "qlop forget crm --yes")
+        site.sleep_through(KEPT_S)
+        assert branches(site) == [branch]
+        merge(site, squash)
+
+        assert (branches(site), asks(site)) == ([], [])
+        assert "crm.yaml" not in server(site, "ls-tree", "main")
+
+
+def test_branch_of_a_new_guest_goes_with_the_guest(tmp_path):
+    with protected(tmp_path) as site:
+        site.as_root("qm create 150 --name crm --memory 1024")
+        shown(site, "qlop adopt crm")
+        site.sleep_through(KEPT_S)
+        assert branches(site) == ["qlop/main/crm"]
+
+        site.in_gui("crm", "DELETE")
+        site.sleep_through(KEPT_S)
+
+        assert branches(site) == []
+
+
+def test_removal_is_withdrawn_when_the_guest_is_restored(tmp_path):
+    with protected(tmp_path, "erp-app", "wiki") as site:
+        node = site.guest("erp-app").node
+        site.in_api("POST", f"/nodes/{node}/vzdump", vmid="104", storage="nas")
+        site.sleep_through(900)
+        site.in_gui("erp-app", "POST", "/status/stop")
+        site.in_gui("erp-app", "DELETE")
+        site.sleep_through(KEPT_S)
+        site.type("qlop forget erp-app --yes")
+        assert branches(site) == [BRANCH]
+
+        site.type("qlop restore erp-app --yes")
+        site.sleep_through(KEPT_S)
+
+        assert site.guest("erp-app").is_running
+        assert branches(site) == []
+
+
+def test_kept_job_waits_in_the_branch(tmp_path):
+    with protected(tmp_path) as site:
+        site.add("erp-app", "backup: {storage: nas, schedule: '02:00'}")
+        site.sleep_through(KEPT_S)
+        (job,) = [name for name in site.cluster.world.backup_jobs if "qlop" in name]
+        site.in_api("PUT", f"/cluster/backup/{job}", schedule="03:00")
+        site.sleep_through(900)
+        assert LINK in shown(site, "qlop keep erp-app")
+        site.sleep_through(KEPT_S)
+        assert LINK in shown(site)
+
+        site.type("qlop undo erp-app")
+        site.sleep_through(KEPT_S)
+
+        assert (branches(site), asks(site)) == ([], [])
+
+
+def test_checks_of_discover_wait_in_a_branch(tmp_path):
+    branch = "qlop/main/erp-db_checks"
+    with protected(tmp_path, "erp-db") as site:
+        assert protection.LINKS + branch in shown(site, "qlop discover erp-db --yes")
+        assert protection.LINKS + branch in shown(site)
+
+        merge(site, MERGES["squash"].replace(BRANCH, branch))
+
+        assert "reportOnly" in site.in_git("erp-db.yaml")
+        assert (branches(site), branch in shown(site)) == ([], False)
