@@ -72,7 +72,8 @@ def _plan(socket: Path, directory: Path | None, config: Path | None) -> int | No
     read = tree_process.as_commit
     if setting_text.find("git.url", config, {}) is None:
         own = setting_text.find("desired_state", config, {}) or paths.DESIRED_STATE
-        directory, read = directory or Path(own), tree_process.as_folder
+        directory = directory or Path(own)
+        read = tree_process.as_folder
     with tree_process.loading(directory, read=read) if directory else nullcontext() as load:
         from qlop.cli import daemon_plan, outdated_clone  # While the other process reads.
 

@@ -13,7 +13,7 @@ from urllib.parse import quote, urlsplit
 
 from qlop.adapters.settings.git import GitSettings
 from qlop.adapters.system import atomic_file, progress
-from qlop.sources import git_command, git_hints
+from qlop.sources import git_command, git_hints, git_process
 from qlop.sources.git_command import GitError
 
 FETCH_S: Final = 300.0
@@ -172,7 +172,7 @@ class GitCopy:
                     arguments, deadline_s, lambda: _bytes_in(self.repository) > BYTES_MAX
                 )
         except GitError as error:
-            if error.code == git_command.TOO_LARGE:
+            if error.code == git_process.TOO_LARGE:
                 await self._discard_fetched()
             hint = git_hints.hint_for(error, self.settings.url, self.directory)
             raise GitError(str(error), hint, code=error.code, output=error.output) from error
@@ -204,7 +204,7 @@ class GitCopy:
     ) -> str:
         environment = git_command.isolated(self.directory / "config")
         environment |= ssh_variables(self.settings)
-        return await git_command.run(
+        return await git_process.run(
             # Git does not pass this option on, so the hooks of a local server still run.
             ["-c", f"core.hooksPath={os.devnull}", "--git-dir", str(self.repository), *arguments],
             environment,

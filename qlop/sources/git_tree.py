@@ -171,7 +171,8 @@ def parse_commit(commit: str, shown: bytes) -> Commit:
 
 
 def _load(source: GitSource, commit: Commit, tree: str) -> SourceTree:
-    name, root = f"{source.name} at commit {commit.short_id}", _root(source)
+    name = f"{source.name} at commit {commit.short_id}"
+    root = _root(source)
     entries = _entries(source, tree, *tree_walk.folders_of(root))
     if any(entry.kind is Kind.LINK for entry in entries):  # It may lead anywhere.
         entries = _entries(source, tree)

@@ -121,7 +121,8 @@ class Walk:
         self.others: dict[str, Entry] = {}
         """The regular files that are not read."""
         self.findings: list[Finding] = []
-        self._store, self._steps = store, 0
+        self._store = store
+        self._steps = 0
         self._folders = folders_of(store.root)
         self._list("", (store.root,))
         if self.files and len(self._folders) > 1:
@@ -189,9 +190,8 @@ class Walk:
             self._refuse(path, "manifest-unreadable", f"{path}: {error.strerror}", hint)
             return
         if entry.kind in {Kind.FILE, Kind.DEVICE} and not is_read(path):
-            self.others[path] = entry._replace(
-                size=0
-            )  # It may be outside, so only its name counts.
+            # The file may be outside, so only its name is looked at.
+            self.others[path] = entry._replace(size=0)
         elif entry.kind is not Kind.BEYOND and self._is_inside(entry.place):
             self._add(path, entry, above)
         else:
@@ -199,7 +199,8 @@ class Walk:
 
     def _target_of(self, link: Entry) -> Entry:
         """Return where a symlink leads, as the kernel would find it."""
-        entry, links = link, 0
+        entry = link
+        links = 0
         remaining: list[str] = []
         while remaining or entry.kind is Kind.LINK:
             self._count()

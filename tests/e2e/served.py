@@ -316,7 +316,7 @@ def in_this_process() -> Iterator[pytest.MonkeyPatch]:
 
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(sys, "executable", programs.python())
-        patch.setattr(tree_process, "load", files.load)
+        patch.setattr(tree_process, "load", lambda root, read=files.load: read(root))
         patch.setattr(cached, "_files_in", files_in)
         yield patch
 

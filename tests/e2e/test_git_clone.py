@@ -7,6 +7,7 @@ import pytest
 from tests.e2e import test_git
 from tests.e2e.served import Site, run_daemon, wait_until
 from tests.e2e.test_git import commit_in_force, findings, manifests, memory_of, send_webhook
+from tests.e2e.test_thin_client import started
 from tests.sources import git_server
 from tests.sources.git_server import Clone
 from tests.sources.test_work_tree import SUBMODULE, create
@@ -36,6 +37,8 @@ def test_commands_in_a_clone_accept_and_refuse_what_the_daemon_does(site: Site, 
             assert site.qlop(*command).returncode == 0, command
 
         create(root, {"provision/roles/web": SUBMODULE})
+        code, output, heavy = started(site, "plan", str(root))
+        assert (code, "web is a submodule" in output, heavy) == (1, True, set())
         for command in commands:
             done = site.qlop(*command)
             assert done.returncode == 1, command
@@ -61,7 +64,7 @@ def test_daemon_follows_a_server_that_has_lost_its_history(site: Site, clone: Cl
 
         wait_until(lambda: "memory: 768" in memory_of(site), why=daemon.log)
         assert commit_in_force(daemon) == commit
-        assert site.qlop("report", commit, "--wait").returncode == 0
+        assert site.qlop("report", commit, "--wait", "1m").returncode == 0
         doctor = site.qlop("doctor").stdout
         assert "has no commit" not in doctor
         assert "no longer contains" in doctor

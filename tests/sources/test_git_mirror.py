@@ -249,7 +249,7 @@ def test_repository_that_is_too_large_is_not_fetched(
     mirror = mirror_of(tmp_path, clone.origin)
     fetch(mirror)
     monkeypatch.setattr(git_copy, "BYTES_MAX", 1_000_000)
-    monkeypatch.setattr("qlop.sources.git_command.WATCH_S", 0.001)
+    monkeypatch.setattr("qlop.sources.git_process.WATCH_S", 0.001)
     (clone.directory / "disk.img").write_bytes(os.urandom(30_000_000))
     clone.push({})
 

@@ -170,7 +170,7 @@ class Machine:
         with pytest.MonkeyPatch.context() as patch:
             for module, name in _users(len(sys.modules)):
                 patch.setattr(module, name, (fakes | others)[name])
-            patch.setattr(tree_process, "load", files.load)
+            patch.setattr(tree_process, "load", lambda root, read=files.load: read(root))
             patch.setattr(SystemClock.__init__, "__defaults__", (self.now, steady))
             patch.setitem(ClusterLease.__init__.__kwdefaults__, "steady", steady)
             patch.setattr(SystemIds, "__init__", seed_next)
