@@ -2,9 +2,9 @@
 
 import contextlib
 import json
+import re
 import subprocess
 import threading
-from collections import defaultdict
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime
 from http.server import BaseHTTPRequestHandler, HTTPServer
@@ -270,7 +270,9 @@ def test_no_answer_has_notes_or_secrets(tmp_path):
             code, answers[case, "POST /plan"] = runner.request("POST /plan?as=lines", asked)
             assert code == 200
             for route in routes:
-                path = route.format_map(defaultdict(lambda: "db", wanted=commit, since="1d"))
+                path = re.sub(
+                    "{.*?}", "db", route.replace("{wanted}", commit).replace("{since}", "1d")
+                )
                 answers[case, route] = runner.request(f"{path}?as=lines&name=db")[1]
         proposed = runner.propose({"db.yaml": service("db", description=f"{IN_GIT}8")})
         comment = answers["proposed", "comment"] = runner.qlop(*CHECK, proposed).stdout

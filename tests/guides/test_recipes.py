@@ -18,7 +18,9 @@ from qlop.manifest.load import load
 from qlop.model.verdict import Converged
 from qlop.sources import files
 from tests.adapters.remote import sshd
-from tests.e2e import served
+from tests.architecture.test_workflows import faults_of
+from tests.e2e.runner import Runner, prepared
+from tests.e2e.served import service
 from tests.guides import blocks
 from tests.guides.guide import Guide
 from tests.guides.shell import Shell
@@ -26,7 +28,6 @@ from tests.inherited.site import part, watched
 from tests.scenarios import setup_token, stage
 from tests.scenarios.stage import Played
 from tests.scenarios.story import Expectation, Step, Story
-from tests.sources import git_server
 
 pytestmark = pytest.mark.slow  # plays stories
 
@@ -45,6 +46,7 @@ spec:
 """
 FILE = "recipe.yaml"
 WEB, WIKI = "a-web-server-with-packages", "a-container-with-snapshots"
+ACTIONS = "actions-of-github-and-gitea"
 TO_PVE2 = {FILE: ["spec:\n", "spec:\n  placement: {nodes: [pve2]}\n"]}
 
 
@@ -94,7 +96,7 @@ def running(played: Played, name: str) -> Any:
 def test_each_recipe_has_at_most_25_lines() -> None:
     found = blocks.of_page("recipes.md")
 
-    assert len(found) == 18, "a new recipe needs a test, as in test_leaving.py"
+    assert len(found) == 19, "a new recipe needs a test, as in test_leaving.py"
     assert [one.place for one in found if one.text.count("\n") > 25] == []
 
 
@@ -273,24 +275,66 @@ def test_keys_are_given_and_removed_and_nothing_is_skipped(guide: Guide, tmp_pat
     assert "erp-app" in note
 
 
+def in_gitlab(runner: Runner, job: str, commit: str, labels: str) -> tuple[str, dict[str, str]]:
+    """Return the script of a job, and the variables that GitLab gives it."""
+    pipeline = yaml.safe_load(recipe("gitlab"))
+    with_label = pipeline["plan"]["rules"][0]
+    variables = {**pipeline["variables"], **runner.variables, "CI_COMMIT_SHA": commit}
+    if re.search(with_label["if"].split("/")[1], labels):
+        variables |= with_label["variables"]
+    _, *lines = pipeline["default"]["before_script"]
+    return "\n".join([*lines, *pipeline[job]["script"]]), variables
+
+
+def in_actions(runner: Runner, job: str, commit: str, labels: str) -> tuple[str, dict[str, str]]:
+    """Return the script of the steps, and the values of their expressions."""
+    workflow = yaml.safe_load(recipe(ACTIONS))
+    _, files, plan, report = workflow["jobs"]["qlop"]["steps"]
+    label, with_label, without_label = re.findall("'(.*?)'", plan["env"]["REMOVAL"])
+    variables = {
+        **workflow["env"],
+        "QLOP_URL": runner.variables["QLOP_URL"],
+        "TOKEN": Path(runner.variables["QLOP_TOKEN_FILE"]).read_text(),
+        "CA": Path(runner.variables["QLOP_CA_FILE"]).read_text(),
+        "COMMIT" if job == "plan" else "GITHUB_SHA": commit,
+        "REMOVAL": with_label if label in labels.split(",") else without_label,
+        "GITHUB_STEP_SUMMARY": "qlop.md",
+    }
+    return f"{files['run']}\n{(plan if job == 'plan' else report)['run']}", variables
+
+
 @pytest.mark.real
-@pytest.mark.timeout(180)
-def test_pipeline_passes_a_change_and_fails_an_error_or_a_refusal(tmp_path: Path) -> None:
-    (script,) = yaml.safe_load(recipe("a-pipeline"))["plan"]["script"]
-    clone = git_server.clone(tmp_path / "people")
-    clone.push({FILE: served.PREAMBLE + served.service("app")})
-    clone.git("switch", "--quiet", "-c", "request")
-    with served.serve_site(tmp_path, served.spec(served.managed_vm("app", 10_010))) as site:
-        site.confirm_missing()
-        site.environment |= {"QLOP_GIT_URL": str(clone.origin)}
-        with served.run_daemon(site) as daemon:
-            served.wait_until(daemon.is_converged, why=daemon.log)
-            for keys, code, shown in (
-                ({"memory": "768MiB"}, 0, "memory"),
-                ({"memory": "much"}, 1, "much"),
-                ({"disks": "[{slot: scsi0, storage: nas, size: 512MiB}]"}, 1, "shrink"),
-            ):
-                commit = clone.push({FILE: served.PREAMBLE + served.service("app", **keys)})
-                variables = {**site.environment, "CI_COMMIT_SHA": commit}
-                Shell(directory=tmp_path, environment=variables).run(script, code=code)
-                assert shown in (tmp_path / "impact.md").read_text()
+@pytest.mark.timeout(240)
+@pytest.mark.parametrize("prepare_job", [in_gitlab, in_actions])
+def test_pipeline_checks_a_request_and_waits_for_its_merge(tmp_path: Path, prepare_job) -> None:
+    """Bash runs the lines after the installation of qlop."""
+
+    def run(job: str, commit: str, labels: str, code: int) -> str:
+        script, variables = prepare_job(runner, job, commit, labels)
+        Shell(directory=tmp_path / "job", environment=variables).run(script, code=code)
+        return (tmp_path / "job" / "qlop.md").read_text()
+
+    smaller_disk = service("db", disks="[{slot: scsi0, storage: nas, size: 512MiB}]")
+    with prepared(tmp_path) as runner, runner.daemon():
+        for manifest, labels, code, shown in (
+            (service("db", memory="768MiB"), "", 0, "memory"),
+            (service("db", memory="much"), "removal", 1, "much"),
+            (smaller_disk, "removal", 1, "shrink"),
+            (None, "no-removal", 1, "removed: db"),
+            (None, "urgent,removal", 0, "Removed service"),
+        ):
+            assert shown in run("plan", runner.propose({"db.yaml": manifest}), labels, code)
+
+        merged = runner.clone.push({"db.yaml": service("db", memory="768MiB")})
+        assert merged[:7] in run("report", merged, "", 0)
+        assert runner.site.cluster.world.guests[10011].config["memory"] == "768"
+        run("report", runner.clone.push({"db.yaml": service("db", memory="much")}), "", 1)
+
+
+@pytest.mark.real
+def test_workflow_is_valid_and_gives_no_text_of_a_request_to_a_shell(tmp_path: Path) -> None:
+    (tmp_path / "qlop.yaml").write_text(recipe(ACTIONS))
+    steps = yaml.safe_load(recipe(ACTIONS))["jobs"]["qlop"]["steps"]
+
+    assert faults_of(tmp_path / "qlop.yaml") == (0, "")
+    assert [step["run"] for step in steps if "${{" in step["run"]] == []

@@ -180,13 +180,10 @@ class TreeBuilder:
         anchor = self._anchors.get(event.anchor or "")
         if anchor is None:
             self.marks.append(self.at(event))
-            message = (
-                f"*{event.anchor} refers to an anchor that is not defined above it in"
-                " this document"
-            )
-            self._report(
-                "unknown-anchor", message, f"define the anchor with &{event.anchor}", event
-            )
+            # A password in a note may begin with * or !, so no message repeats the text.
+            message = "this * refers to an anchor that is not defined above it in this document"
+            hint = "define the anchor with &; put text that begins with * in quotes"
+            self._report("unknown-anchor", message, hint, event)
             return None
         if anchor.marks is None:
             message = f"*{event.anchor} refers to a value that contains it"
@@ -197,11 +194,9 @@ class TreeBuilder:
         return anchor.value
 
     def _refuse_tag(self, event: events.Event) -> None:
-        tag = getattr(event, "tag", None)
-        if tag is not None:
-            short = tag.replace("tag:yaml.org,2002:", "!!")
-            hint = "remove the tag; put text that looks like a number in quotes"
-            self._report("tag", f"the tag {short} is not supported", hint, event)
+        if getattr(event, "tag", None) is not None:
+            hint = "remove the tag; put text in quotes if it begins with ! or looks like a number"
+            self._report("tag", "this ! begins a YAML tag, which is not supported", hint, event)
 
     def _too_large(self, event: events.Event) -> Problem:
         message = f"more than {MAX_NODES} values in one document, aliases expanded"

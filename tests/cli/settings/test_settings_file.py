@@ -174,7 +174,7 @@ def test_systemd_credential_is_used_if_nothing_else_sets_the_secret(tmp_path: Pa
         pytest.param(
             "log: {<<: {}, level: info, level: debug}\n", "duplicate key level", id="merged-twice"
         ),
-        pytest.param("journal: !!int a\n", "the tag !!int is not supported", id="wrong-tag"),
+        pytest.param("journal: !!int a\n", "a YAML tag, which is not supported", id="wrong-tag"),
         pytest.param(
             "a0: &a0 {a: 1}\n"
             + "".join(f"a{n + 1}: &a{n + 1} {{<<: [*a{n}, *a{n}]}}\n" for n in range(60)),
