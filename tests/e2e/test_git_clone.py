@@ -1,5 +1,6 @@
 """Commands in a clone give the answer of the daemon, and the daemon follows unusual servers."""
 
+import shutil
 from pathlib import Path
 
 import pytest
@@ -10,7 +11,7 @@ from tests.e2e.test_git import commit_in_force, findings, manifests, memory_of, 
 from tests.e2e.test_thin_client import started
 from tests.sources import git_server
 from tests.sources.git_server import Clone
-from tests.sources.test_work_tree import SUBMODULE, create
+from tests.sources.test_work_tree import create
 
 pytestmark = test_git.pytestmark
 site = test_git.site
@@ -36,7 +37,9 @@ def test_commands_in_a_clone_accept_and_refuse_what_the_daemon_does(site: Site, 
         for command in commands:
             assert site.qlop(*command).returncode == 0, command
 
-        create(root, {"provision/roles/web": SUBMODULE})
+        role = git_server.clone(site.home / "role", "sha256")
+        role.push({"tasks/main.yml": "[]\n"})
+        shutil.copytree(role.directory, root / "provision/roles/web")
         code, output, heavy = started(site, "plan", str(root))
         assert (code, "web is a submodule" in output, heavy) == (1, True, set())
         for command in commands:

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from qlop.adapters.settings.git import GitSettings
+from qlop.cli.setup import repository
 from qlop.model.desired.manifest_edit import ManifestEdit
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.sources import git_hints, git_tree
@@ -97,6 +98,19 @@ def test_sha256_repository_is_planned_written_repaired_and_inherited(tmp_path):
     with pytest.raises(GitError):
         fetch(moved)
     assert text_of(moved)["a.yaml"] == "a: 1\n"
+
+
+@pytest.mark.parametrize("object_format", ["sha1", "sha256"])
+def test_setup_keeps_the_history_and_the_links_of_a_folder(tmp_path, monkeypatch, object_format):
+    clone = begun(tmp_path, object_format)
+    (clone.directory / "a.yaml").symlink_to("cluster.yaml")
+    wrap_git(tmp_path, monkeypatch, 'export GIT_DEFAULT_HASH="${GIT_DEFAULT_HASH:-sha256}"')
+
+    repository._fill(tmp_path / "new.git", clone.directory)  # noqa: SLF001 - the rest needs root
+
+    mirror = mirror_of(tmp_path, tmp_path / "new.git")
+    fetch(mirror)
+    assert text_of(mirror) == {"a.yaml": CLUSTER, "cluster.yaml": CLUSTER}
 
 
 def test_another_object_format_does_not_end_a_signed_history(tmp_path):

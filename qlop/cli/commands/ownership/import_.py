@@ -27,7 +27,7 @@ from qlop.cycle.observer.observer import Observer
 from qlop.daemon.wiring import reading
 from qlop.features.discovery.run.listed import loaded_from
 from qlop.manifest.export import write_manifests
-from qlop.manifest.load import load
+from qlop.manifest.load import Loaded, load
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.desired.patch import Wishes
 from qlop.model.history.folds.fold import fold
@@ -374,12 +374,14 @@ def _or_empty(tree: SourceTree) -> SourceTree:
     return SourceTree(root=tree.root, files=()) if is_empty else tree
 
 
-def manifest_errors(tree: SourceTree, profiles: Iterable[str]) -> tuple[Finding, ...]:
+def manifest_errors(
+    tree: SourceTree, profiles: Iterable[str], before: Loaded | None = None
+) -> tuple[Finding, ...]:
     """Return the errors in ``tree``, and an error for each profile that does not exist.
 
     The ``Cluster`` document may be missing: the import writes it.
     """
-    loaded = load(tree)
+    loaded = load(tree, before)
     known = write_manifests.profile_names(loaded)
     unknown = [
         Finding.error(
