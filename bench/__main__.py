@@ -33,6 +33,7 @@ PARTS = {
     "doctor": "`qlop doctor`, against one read of the cluster",
     "dumps": "dumping a database, against the bare pipe",
     "edited_plan": "`qlop plan` beside a daemon after an edit of one file, against proxctl",
+    "everyday": "each daily command and route beside a daemon, on a new site and on an old one",
     "experiment": "50 users during a rollout, a node drain and a power cut",
     "first_cycle": "the first cycle, against the same reads done bare",
     "git": "git push to commit in force, with a webhook",
@@ -66,6 +67,13 @@ def main() -> None:
             serve.serve_spec(worlds.unmanaged_spec(int(guests)), Path(directory))
         case ["saved", guests, storage, directory]:
             serve.serve_spec(worlds.spec_with_reader(int(guests)), Path(directory), storage)
+        case ["tagged", guests, directory]:
+            serve.serve_spec(worlds.spec_with_tag(int(guests)), Path(directory), "nas")
+        case ["everyday", *options]:
+            rows = importlib.import_module("bench.everyday").measure(*options)
+            for _, alike in groupby(rows, key=list):
+                Console(width=WIDTH).print(_rows(PARTS["everyday"], [*alike]))
+            _print_json(rows)
         case [
             "adoption"
             | "commands"
@@ -105,7 +113,7 @@ def main() -> None:
         case []:
             _all()
         case _:
-            sized = "adoption GUESTS... | makespan GUESTS... | commands GUESTS ROUNDS | edited_plan GUESTS ROUNDS | first_cycle GUESTS | large_commit GUESTS... | peers GUESTS... | plan_profile GUESTS ROUNDS | rehearsal GUESTS... | status GUESTS ROUNDS | idle GUESTS | images MIB | against CHECKOUT [GUESTS] | old_journal CHECKOUT"
+            sized = "adoption GUESTS... | makespan GUESTS... | commands GUESTS ROUNDS | edited_plan GUESTS ROUNDS | everyday --help | first_cycle GUESTS | large_commit GUESTS... | peers GUESTS... | plan_profile GUESTS ROUNDS | rehearsal GUESTS... | status GUESTS ROUNDS | idle GUESTS | images MIB | against CHECKOUT [GUESTS] | old_journal CHECKOUT"
             raise SystemExit(f"usage: scripts/bench [{' | '.join(PARTS)} | {sized}]")
 
 

@@ -5,9 +5,9 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import override
 
@@ -27,10 +27,18 @@ class Served:
     """A cluster that is being served, and where."""
 
     url: str
+    second_url: str
+    """That of another node. A program that uses it has its calls counted apart."""
     ca_file: Path
     directory: Path
     calls: Callable[[], int]
     """Returns the number of API calls that the server has answered."""
+    second_calls: Callable[[], int]
+    """Returns how many of them came to ``second_url``."""
+    delay: Callable[[float], object]
+    """Lets each later call occupy one of its node's workers for so many seconds."""
+    share_workers: Callable[[float, int], object]
+    """Lets each later call occupy one of a number of workers for so many seconds."""
 
     def api(self) -> ApiSettings:
         """Return how to reach it."""
@@ -74,6 +82,13 @@ def saved_vms(guests: int, storage: str) -> Iterator[Served]:
 
 
 @contextmanager
+def tagged_vms(guests: int) -> Iterator[Served]:
+    """Serve ``worlds.spec_with_tag(guests)`` with a week of backups, in another process."""
+    with _serving("tagged", str(guests)) as served:
+        yield served
+
+
+@contextmanager
 def _serving(*arguments: str) -> Iterator[Served]:
     with tempfile.TemporaryDirectory(prefix="qlop-bench-") as name:
         directory = Path(name)
@@ -92,8 +107,10 @@ def serve(guests: int, directory: Path) -> None:
 
 
 def serve_spec(spec: ClusterSpec, directory: Path, backups_on: str = "") -> None:
-    """Serve a cluster until standard input ends. Answer each line with the number of calls.
+    """Serve a cluster until standard input ends. Answer each line with the numbers of calls.
 
+    A line with a number sets the seconds that each call takes. A second number is that of the
+    workers which all calls share.
     With ``backups_on``, a job has saved all guests but the first on this storage for a week.
     """
     cluster = _CountingCluster(spec, now=time.time() - (7 * 86400 if backups_on else 60))
@@ -110,20 +127,36 @@ def serve_spec(spec: ClusterSpec, directory: Path, backups_on: str = "") -> None
     server = SimServer(cluster, directory=directory)
     with server.in_background():
         ready = directory / "ready.new"
-        ready.write_text(json.dumps({"url": server.url, "ca_file": str(server.ca_file)}))
+        ready.write_text(json.dumps({"urls": server.urls, "ca_file": str(server.ca_file)}))
         ready.rename(directory / "ready.json")
-        for _ in sys.stdin:
-            sys.stdout.write(f"{cluster.calls}\n")
+        for line in sys.stdin:
+            if words := line.split():
+                cluster.delay_s = float(words[0])
+                cluster.free_at = [0.0] * int(words[1]) if words[1:] else []
+            sys.stdout.write(f"{cluster.calls} {cluster.second_calls}\n")
             sys.stdout.flush()
 
 
 class _CountingCluster(Cluster):
-    calls = 0
+    calls = second_calls = 0
+    delay_s = 0.0
+    free_at: Sequence[float] = ()
+    """When each worker is free again. Empty: calls wait only as in pvesim."""
 
     @override
     def handle(self, request: SimRequest, now: float) -> SimResponse:
-        self.calls += not request.waited_s  # A call that waits for a lock comes here again.
-        return super().handle(request, now)
+        if not request.waited_s:  # A call that waits for a lock comes here again.
+            self.calls += 1
+            self.second_calls += request.node == "pve2"
+        response = super().handle(request, now)
+        if self.free_at:
+            first, *others = sorted(self.free_at)
+            ends_at = max(first, time.monotonic()) + self.delay_s
+            self.free_at = [ends_at, *others]
+            return replace(response, delay_s=response.delay_s + ends_at - time.monotonic())
+        if self.delay_s:
+            return replace(response, delay_s=response.delay_s + self.delay_s)
+        return response
 
 
 def _announced(directory: Path, process: subprocess.Popen[bytes]) -> Served:
@@ -135,11 +168,20 @@ def _announced(directory: Path, process: subprocess.Popen[bytes]) -> Served:
         time.sleep(0.05)
     said = json.loads(ready.read_text())
 
-    def calls() -> int:
+    def send(line: object = "") -> list[int]:
         assert process.stdin is not None
         assert process.stdout is not None
-        process.stdin.write(b"\n")
+        process.stdin.write(f"{line}\n".encode())
         process.stdin.flush()
-        return int(process.stdout.readline())
+        return [*map(int, process.stdout.readline().split())]
 
-    return Served(url=said["url"], ca_file=Path(said["ca_file"]), directory=directory, calls=calls)
+    return Served(
+        url=said["urls"][0],
+        second_url=said["urls"][1],
+        ca_file=Path(said["ca_file"]),
+        directory=directory,
+        calls=lambda: send()[0],
+        second_calls=lambda: send()[1],
+        delay=send,
+        share_workers=lambda seconds, workers: send(f"{seconds} {workers}"),
+    )

@@ -135,6 +135,19 @@ def spec_with_reader(guests: int) -> ClusterSpec:
     )
 
 
+TAG, TAGGED = "night", 50
+
+
+def spec_with_tag(guests: int) -> ClusterSpec:
+    """Return ``spec_with_reader``, in which the last 50 guests also have ``TAG``."""
+    spec = spec_with_reader(guests)
+    tagged = [
+        replace(guest, config={**guest.config, "tags": f"bench;{TAG}"})
+        for guest in spec.guests[-TAGGED:]
+    ]
+    return replace(spec, guests=[*spec.guests[:-TAGGED], *tagged])
+
+
 def in_force(wanted: Desired) -> ActiveManifests:
     """Return a desired state as the controller holds it."""
     return ActiveManifests(desired=wanted, findings=(), is_current=True)
