@@ -215,7 +215,7 @@ def listed_orders(given: OrderOptions) -> Sequence[Order]:
 
     file = options.orders_of(given.config, given.overrides)
     with contextlib.closing(SqliteOrderBook(file)) as book, handled_by(OwnBugs()):
-        return bug_query.orders_in_force(book.records(), datetime.now(UTC))
+        return bug_query.orders_in_force(book.orders, book.unfinished, datetime.now(UTC))
 
 
 def finished_orders(given: OrderOptions) -> list[str]:

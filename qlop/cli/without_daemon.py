@@ -5,7 +5,7 @@ must not import the web server, which takes long.
 """
 
 import contextlib
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from functools import partial
@@ -18,7 +18,6 @@ from qlop.adapters.journal import orderbook
 from qlop.cli import options, stored_history
 from qlop.cli.daemon_client import DaemonReply
 from qlop.cli.terminal import CommandError
-from qlop.model.orders.orders import Order
 from qlop.model.status.view import View
 from qlop.model.text.route import Answer, LateAnswer, NoAnswerError, made
 from qlop.ports import PortError
@@ -46,7 +45,8 @@ def view_of_files(config: Path | None, overrides: list[str] | None) -> View:
         journal_error="",
         records=partial(stored_history.records, config, overrides),
         incidents=partial(stored_history.incidents, config, overrides),
-        orders=partial(_orders, config, overrides),
+        orders=partial(_read, orderbook.SqliteOrderBook.records, config, overrides),
+        active_orders=partial(_read, orderbook.SqliteOrderBook.orders, config, overrides),
         order_book=lambda: orderbook.identity(options.orders_of(config, overrides)),
         metrics=bytes,
     )
@@ -82,7 +82,11 @@ def ask[**Values](
     return DaemonReply(document=made(document), lines=tuple(lines))
 
 
-def _orders(config: Path | None, overrides: list[str] | None) -> Sequence[Order]:
+def _read[T](
+    read: Callable[[orderbook.SqliteOrderBook], T],
+    config: Path | None,
+    overrides: list[str] | None,
+) -> T:
     """Read the orders, or end the command.
 
     A route may go on after a ``PortError``, because the daemon's status reports it. Here nothing
@@ -91,6 +95,6 @@ def _orders(config: Path | None, overrides: list[str] | None) -> Sequence[Order]
     file = options.orders_of(config, overrides)
     with contextlib.closing(orderbook.SqliteOrderBook(file)) as book:
         try:
-            return book.records()
+            return read(book)
         except PortError as error:
             raise CommandError(str(error)) from error

@@ -65,7 +65,7 @@ def run(tmp_path: Path, arguments: Iterable[str], *, status: Status = STATUS) ->
     """Run a command while a daemon has this ``status`` and records orders."""
     book = SqliteOrderBook(tmp_path / "orders.sqlite3")
     control = RecordingDaemon(book)
-    control.seen = replace(VIEW, status=status, orders=book.records)
+    control.seen = replace(VIEW, status=status, orders=book.records, active_orders=book.orders)
 
     async def with_daemon() -> int:
         async with served(tmp_path / "qlop.sock", control):

@@ -3,6 +3,9 @@
 Several processes may write: the commands give orders while the daemon reads them. The file's
 permissions decide who may do that. An unreadable order could be a freeze. So if the file or one of
 its orders can't be read, every cycle gets an error and changes nothing.
+
+No order is ever deleted. A second table names the finished snapshots, whose orders only the history
+decodes. A standby gets no copy of that table, and finds the same in the cluster after a takeover.
 """
 
 import contextlib
@@ -11,16 +14,18 @@ import os
 import sqlite3
 import stat
 import threading
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
 from qlop.adapters.journal import order_json
 from qlop.adapters.journal.replica import Replica
 from qlop.adapters.journal.sqlite_file import BUSY_TIMEOUT_S, SqliteFile, open_read_only
 from qlop.model.bugs import contained, judgement
+from qlop.model.ids import OrderId
 from qlop.model.orders.active_orders import Orders, fold, not_revoked
 from qlop.model.orders.orders import Order, Rename, RenameCluster
 from qlop.model.orders.renames import Renamings
+from qlop.model.orders.timed_snapshot import KeepSnapshot
 from qlop.ports import PortError
 
 _FILE = SqliteFile(
@@ -37,6 +42,14 @@ _FILE = SqliteFile(
 
 MODE = 0o660
 """The owner and the group of the file may give orders, nobody else."""
+
+_CREATE_FINISHED = (
+    "CREATE TABLE IF NOT EXISTS finished (number INTEGER PRIMARY KEY, first TEXT NOT NULL)"
+)
+_NEW_ROWS = (
+    "SELECT number, body, CASE WHEN json_valid(body) THEN json_extract(body, '$.first') END"
+    " FROM orders WHERE number > ? ORDER BY number"
+)
 
 
 def identity(path: Path) -> str:
@@ -64,7 +77,7 @@ def stored_renames(path: Path) -> Renamings:
         contained(judgement("new orders", stops_plan=True)),
         contextlib.suppress(PortError),
     ):
-        orders = not_revoked(book.records())
+        orders = not_revoked(book.unfinished())
         return tuple(order for order in orders if isinstance(order, Rename | RenameCluster))
     return ()
 
@@ -77,10 +90,17 @@ class SqliteOrderBook:
         self._reading = threading.RLock()
         self._connection: sqlite3.Connection | None = None
         """For reading."""
-        self._inode = 0
-        self._records: list[Order] = []
-        self._number = 0
-        """The number of the last order that was read."""
+        self._decoding = threading.Lock()
+        """The history takes long, and no cycle may wait for it."""
+        self._begin(inode=0)
+
+    def _begin(self, inode: int) -> None:
+        self._inode = inode
+        self._rows: list[tuple[int, str]] = []
+        self._history: list[Order] = []
+        """The first rows, as far as they were decoded for ``records``."""
+        self._unfinished: list[Order] = []
+        self._last_finished = 0
         self._orders: Orders | None = Orders()
         """None until the records are folded. A bug in that must not leave old orders in force."""
 
@@ -100,6 +120,21 @@ class SqliteOrderBook:
             PortError: as ``append`` does.
         """
         bodies = [(order_json.encode(order),) for order in orders]
+        with self._writing() as connection:
+            connection.executemany("INSERT INTO orders (body) VALUES (?)", bodies)
+
+    def finish(self, snapshots: Iterable[OrderId]) -> None:
+        """End all orders about the snapshots with these first orders.
+
+        Raises:
+            PortError: as ``append`` does.
+        """
+        with self._writing() as connection:
+            connection.execute(_CREATE_FINISHED)
+            connection.executemany("INSERT INTO finished (first) VALUES (?)", zip(snapshots))
+
+    @contextlib.contextmanager
+    def _writing(self) -> Iterator[sqlite3.Connection]:
         with _FILE.explained(self._path):
             self._path.parent.mkdir(parents=True, exist_ok=True)
             _create_file(self._path)
@@ -113,7 +148,7 @@ class SqliteOrderBook:
                     if not _has_table(connection, self._path):
                         for statement in _FILE.schema:
                             connection.execute(statement)
-                    connection.executemany("INSERT INTO orders (body) VALUES (?)", bodies)
+                    yield connection
 
     def records(self) -> Sequence[Order]:
         """Return all orders that were ever given, oldest first.
@@ -123,12 +158,22 @@ class SqliteOrderBook:
         """
         with self._reading:
             self._read()
-            return tuple(self._records)
+            rows = self._rows
+            history = self._history
+        with self._decoding:
+            history += [order for _, order in _FILE.decoded(rows[len(history) :], self._path)]
+            return tuple(history)
+
+    def unfinished(self) -> Sequence[Order]:
+        """Return ``records`` without the orders about finished snapshots."""
+        with self._reading:
+            self._read()
+            return tuple(self._unfinished)
 
     def orders(self) -> Orders:
-        """Return the orders without those that were revoked or replaced.
+        """Return the orders without those that were revoked, replaced or finished.
 
-        This is the same object until there is a new order.
+        This is the same object until an order is given or finished.
 
         Raises:
             PortError: if they can't be read.
@@ -136,7 +181,7 @@ class SqliteOrderBook:
         with self._reading:
             self._read()
             if self._orders is None:
-                self._orders = fold(self._records)
+                self._orders = fold(self._unfinished)
             return self._orders
 
     def close(self) -> None:
@@ -147,24 +192,38 @@ class SqliteOrderBook:
                 self._connection = None
 
     def _read(self) -> None:
-        """Read the new orders with one query. Read a replaced file from its start."""
+        """Read what is new. Read a replaced file from its start."""
         with _FILE.explained(self._path):
             try:
                 inode = self._path.stat().st_ino
             except FileNotFoundError:
-                if self._records:
+                if self._rows:
                     raise _FILE.invalid_file(self._path, "the file was deleted") from None
                 return
             if inode != self._inode:
                 self.close()
-                self._inode, self._records, self._number, self._orders = inode, [], 0, Orders()
-            new = self._new_rows()
-        if new:
-            self._records += [order for _, order in new]
-            self._number = new[-1][0]
-            self._orders = None
+                self._begin(inode)
+            with self._opened() as connection:
+                if _has_table(connection, self._path):
+                    self._read_new(connection)
 
-    def _new_rows(self) -> list[tuple[int, Order]]:
+    def _read_new(self, connection: sqlite3.Connection) -> None:
+        ends = _ends_after(connection, self._last_finished)
+        rows = connection.execute(_NEW_ROWS, (self._rows[-1][0] if self._rows else 0,)).fetchall()
+        if not (ends or rows):
+            return
+
+        finished = set(ends.values())
+        wanted = ((number, body) for number, body, first in rows if first not in finished)
+        new = [order for _, order in _FILE.decoded(wanted, self._path)]
+        kept = [order for order in self._unfinished if not _is_about(order, finished)]
+        self._unfinished = [*kept, *new]
+        self._rows += [(number, body) for number, body, _ in rows]
+        self._last_finished = max(ends, default=self._last_finished)
+        self._orders = None
+
+    @contextlib.contextmanager
+    def _opened(self) -> Iterator[sqlite3.Connection]:
         with contextlib.ExitStack() as undo:
             connection = self._connection
             if connection is None:
@@ -173,9 +232,19 @@ class SqliteOrderBook:
                     self._connection = connection
                 else:
                     undo.callback(connection.close)
-            if not _has_table(connection, self._path):
-                return []
-            return _FILE.rows(connection, self._path, after=self._number)
+            yield connection
+
+
+def _ends_after(connection: sqlite3.Connection, number: int) -> dict[int, OrderId]:
+    """Return the finished snapshots with a higher number."""
+    if not connection.execute("SELECT 1 FROM sqlite_schema WHERE name = 'finished'").fetchall():
+        return {}
+    query = "SELECT number, first FROM finished WHERE number > ?"
+    return dict(connection.execute(query, (number,)))
+
+
+def _is_about(order: Order, snapshots: set[OrderId]) -> bool:
+    return isinstance(order, KeepSnapshot) and order.first in snapshots
 
 
 def _create_file(path: Path) -> None:

@@ -68,18 +68,6 @@ class SqliteFile[T]:
                 path, f"schema version {version}; this qlop reads up to {SCHEMA_VERSION}"
             )
 
-    def rows(
-        self, connection: sqlite3.Connection, path: Path, after: int = 0
-    ) -> list[tuple[int, T]]:
-        """Return the values with a higher number than ``after``, oldest first, with their numbers.
-
-        Raises:
-            PortError: ``INVALID`` if one of them can't be read.
-        """
-        with self.explained(path):
-            query = f"SELECT number, body FROM {self.table} WHERE number > ? ORDER BY number"  # noqa: S608 - a constant
-            return [*self.decoded(connection.execute(query, (after,)), path)]
-
     def decoded(self, rows: Iterable[tuple[int, str]], path: Path) -> Iterator[tuple[int, T]]:
         """Yield the value of each row, with its number.
 

@@ -28,7 +28,7 @@ def of_daemon(settings: Settings) -> Document:
 def stored_state(settings: Settings, commit: Commit | None) -> str:
     """Return the commit and the orders without a daemon."""
     with contextlib.closing(SqliteOrderBook(settings.orders_file)) as book:
-        orders = bug_query.newest_orders(book.records, datetime.now(UTC))
+        orders = bug_query.newest_orders(book.orders, book.unfinished, datetime.now(UTC))
     return bug_report.state_text(commit.id if commit else "", orders)
 
 

@@ -3,28 +3,19 @@
 import asyncio
 from collections.abc import Callable, Sequence
 from dataclasses import replace
+from itertools import batched, filterfalse
 from typing import Annotated, Final
 
 import typer
 from pydantic import TypeAdapter
 
-from qlop.cli import (
-    daemon_poll,
-    options,
-    order_options,
-    own_cycles,
-    read_cluster,
-    terminal,
-)
+from qlop.cli import daemon_poll, options, order_options, terminal
 from qlop.cli.applying import apply_state
 from qlop.cli.daemon_poll import DaemonPoll, WaitEndedError
 from qlop.cli.order_options import OrderOptions
 from qlop.cli.progress import step_bar
 from qlop.cli.terminal import CommandError
 from qlop.cycle.command_rules.tally import Result, Tally
-from qlop.cycle.controller.cycle import CycleResult
-from qlop.cycle.controller.site_restore.unprotected import unprotected
-from qlop.daemon.wiring import for_commands
 from qlop.model.action.action import BackUpGuest, ProtectBackup
 from qlop.model.action.verb import Verb, verb_of
 from qlop.model.archives import backup_job
@@ -42,10 +33,11 @@ from qlop.model.orders.orders import (
     UndoRestore,
 )
 from qlop.model.plan.plan import Plan, PlannedAction
+from qlop.model.status.cycle_result import CycleResult
 from qlop.model.status.needs import Need
 from qlop.model.text.line import line
 from qlop.reporting.descriptions.order import order_document
-from qlop.reporting.render import order_progress, site_progress, site_restore
+from qlop.reporting.render import order_progress, site_progress
 from qlop.reporting.render.finding import findings_lines
 from qlop.reporting.render.order_progress import Followed, OrderProgress, Stage, end_word
 from qlop.reporting.render.site_progress import SiteProgress
@@ -54,6 +46,8 @@ HELD_S: Final = 3.0
 """An order counts as held if it is still held after this time."""
 OFF_S: Final = 900.0
 """How long to wait for a hold that ends by itself, between the shutdown and the start of a guest."""
+ASKED_MAX: Final = 250
+"""The orders in one request. The daemon refuses a path of more than 8 KiB."""
 INTERRUPTED: Final = 130
 
 Wait = Annotated[
@@ -162,6 +156,8 @@ def _changes_vmid(order: Followed) -> bool:
 
 def _show_chores(given: OrderOptions) -> None:
     """Show what has not followed a new VMID. The daemon may have read the jobs minutes ago."""
+    from qlop.cli import read_cluster
+
     try:
         result = read_cluster.read(options.settings_of(given.config, given.overrides))[0]
     except CommandError:  # The order is done, so this must not change the exit code.
@@ -264,18 +260,19 @@ class _Results:
 
 
 def _await_daemon(results: _Results, poll: DaemonPoll, show: Callable[[str], None]) -> None:
-    of_order = TypeAdapter(OrderProgress)
+    steps = TypeAdapter(list[OrderProgress])
     while results.open:
         poll.pause()
         is_off = any(map(results.was_off, results.open))
         poll.patience_s = OFF_S if is_off else daemon_poll.PATIENCE_S
-        for order in results.open:
-            if _has_dumps(order):
-                site = TypeAdapter(SiteProgress).validate_python(poll.ask("progress").document)
+        if with_dumps := [*filter(_has_dumps, results.open)]:
+            site = TypeAdapter(SiteProgress).validate_python(poll.ask("progress").document)
+            for order in with_dumps:
                 results.note(order, _with_dumps(order, site))
-            else:
-                reply = poll.ask("orders", order.id)
-                results.note(order, of_order.validate_python(reply.document))
+        for orders in batched(filterfalse(_has_dumps, results.open), ASKED_MAX, strict=False):
+            reply = poll.ask("orders", "progress", ",".join(order.id for order in orders))
+            for order, step in zip(orders, steps.validate_python(reply.document), strict=True):
+                results.note(order, step)
         results.show_steps(show)
 
 
@@ -300,6 +297,11 @@ async def _carry_out(results: _Results, given: OrderOptions, show: Callable[[str
     A backup job must follow the guest in use, or it would delete the good backups of the old one.
     If qlop can't change the job, it protects the restored backup.
     """
+    from qlop.cli import own_cycles
+    from qlop.cycle.controller.site_restore.unprotected import unprotected
+    from qlop.daemon.wiring import for_commands
+    from qlop.reporting.render import site_restore
+
     restores = (one for one in results.orders if isinstance(one, Restore | UndoRestore | Recreate))
     jobs = {backup_job.job_of(order.service).object_id for order in restores}
     settings = options.settings_of(given.config, given.overrides)

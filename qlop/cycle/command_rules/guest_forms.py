@@ -6,7 +6,6 @@ from dataclasses import replace
 from qlop.cycle.command_rules import managed_guest, resetting, snapshotting
 from qlop.cycle.command_rules.managed_guest import Target
 from qlop.model.messages.command_error import CommandError
-from qlop.model.orders.active_orders import fold
 from qlop.model.orders.orders import RESTART_WITHIN, REVOKED_FOR, Head, Order, Revoke
 from qlop.model.orders.timed_snapshot import AtEnd, KeepSnapshot
 from qlop.model.status.view import View
@@ -26,7 +25,7 @@ def orders_of(
     step = form.get("step")
     assert status is not None, "the cluster was read"
     target = _target(view, form)
-    stored = fold(view.orders())
+    stored = view.active_orders()
     if step == "delete-ended":
         ended = snapshotting.ended(target, status, stored, view.now)
         return tuple(snapshotting.delete(old, new_head()) for old in ended)

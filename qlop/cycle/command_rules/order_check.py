@@ -2,12 +2,13 @@
 
 import json
 from collections.abc import Sequence
+from itertools import chain
 
 from qlop.cycle.command_rules import claiming, resetting
 from qlop.cycle.command_rules.managed_guest import Target
 from qlop.features.backups.plan import ordered_backups
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.ids import GuestName, NodeName, ServiceName, StorageId
+from qlop.model.ids import GuestName, NodeName, OrderId, ServiceName, StorageId
 from qlop.model.messages.command_error import CommandError
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders import limits
@@ -57,9 +58,14 @@ def check_names(view: View, new: Sequence[Order]) -> None:
             known.check(Scope(kind=ScopeKind.SERVICE, name=order.service))
         elif isinstance(order, kind.Drain):
             known.check(Scope(kind=ScopeKind.NODE, name=order.node))
-        elif isinstance(order, kind.Revoke):
-            if all(given.id != order.order for given in (*view.orders(), *new)):
-                raise CommandError(f"there is no order {order.order}")
+        elif isinstance(order, kind.Revoke) and not _exists(order.order, view, new):
+            raise CommandError(f"there is no order {order.order}")
+
+
+def _exists(wanted: OrderId, view: View, new: Sequence[Order]) -> bool:
+    if any(order.id == wanted for order in chain(new, view.active_orders())):
+        return True
+    return any(order.id == wanted for order in view.orders())
 
 
 def _check_fuse(inputs: PlanInput | None, plan: Plan | None, new: Sequence[Order]) -> None:

@@ -17,7 +17,7 @@ def notes(
 ) -> Iterator[str]:
     """Yield a note for each other silence that outlasts the ``named`` ones for a guest or a node.
 
-    A named silence that is not ``stored`` was revoked. ``covered`` is the answer of ``queries.silenced``.
+    A named silence that is not ``stored`` was revoked. ``covered`` is the answer of ``order_query.silenced``.
     """
     named_ids = {silence.id for silence in named}
     outlasting: dict[Silence, list[str]] = {}

@@ -2,11 +2,12 @@
 
 import platform
 from collections.abc import Callable, Collection, Sequence
+from contextlib import suppress
 from datetime import datetime
 from typing import Final
 
 from qlop.model.bugs import Part, PartKind, contained
-from qlop.model.orders.active_orders import fold, not_revoked
+from qlop.model.orders.active_orders import Orders, not_revoked
 from qlop.model.orders.orders import Order
 from qlop.model.status.view import View
 from qlop.model.text.line import Line, Span, Tone, line
@@ -20,7 +21,7 @@ from qlop.version import full_version
 
 ORDERS_SHOWN: Final = 10
 
-_ORDERS: Final = Part(PartKind.PAGE, "the list of orders")
+ORDERS: Final = Part(PartKind.PAGE, "the list of orders")
 
 
 def cycles_fail(view: View) -> bool:
@@ -44,17 +45,25 @@ def finished_ids(orders: Sequence[Order] | None, view: View) -> list[str]:
     return [order.id for order in seen if order.id not in with_work]
 
 
-def orders_in_force(records: Sequence[Order], now: datetime) -> list[Order]:
-    """Return the orders that are in force or planned. After a bug, also the replaced ones."""
-    with contained(_ORDERS):
-        return [order for order in fold(records) if not order.has_ended(now)]
-    return [order for order in not_revoked(records) if not order.has_ended(now)]
+def orders_in_force(
+    active: Callable[[], Orders], records: Callable[[], Sequence[Order]], now: datetime
+) -> list[Order]:
+    """Return the orders that are in force or planned. After a bug, also the replaced ones.
+
+    Raises:
+        PortError: if ``records`` can't read them either.
+    """
+    with contained(ORDERS), suppress(PortError):
+        return [order for order in active() if not order.has_ended(now)]
+    return [order for order in not_revoked(records()) if not order.has_ended(now)]
 
 
-def newest_orders(read: Callable[[], Sequence[Order]], now: datetime) -> list[Order] | None:
+def newest_orders(
+    active: Callable[[], Orders], records: Callable[[], Sequence[Order]], now: datetime
+) -> list[Order] | None:
     """Return the orders in force, the newest first. None if they can't be read."""
     try:
-        return newest_first(orders_in_force(read(), now))
+        return newest_first(orders_in_force(active, records, now))
     except PortError:  # The status has the reason.
         return None
 
@@ -93,7 +102,7 @@ def report(view: View) -> Answer:
     """Return the daemon's part of a bug report."""
     commit = view.status.commit if view.status is not None else None
     state = bug_report.state_text(
-        commit.id if commit else "", newest_orders(view.orders, view.now)
+        commit.id if commit else "", newest_orders(view.active_orders, view.orders, view.now)
     )
     bugs = [*map(bug_report.bug_text, view.bugs)]
     return {"versions": versions_text(), "state": state, "bugs": [*bugs]}, []

@@ -6,7 +6,7 @@ from functools import partial
 
 from aiohttp import web
 
-from qlop.daemon.web import bug_query, health, journal_threads, page, page_orders, queries
+from qlop.daemon.web import bug_query, health, journal_threads, order_query, page, page_orders
 from qlop.daemon.web.authorization import Caller, Right
 from qlop.daemon.web.bodies import document_answer, orders_answer
 from qlop.daemon.web.page_orders import Form
@@ -73,7 +73,7 @@ class GuestRequests:
         await self._operator(request)
         view, order = self._control.view(), request.query.get("order", "")
         try:
-            progress = await journal_threads.run(lambda: queries.progress_of(view, order))
+            (progress,) = await journal_threads.run(lambda: order_query.progress_of(view, [order]))
         except NoAnswerError as error:
             return web.Response(text=error.text, status=error.code)
         return web.json_response(

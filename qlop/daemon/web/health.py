@@ -2,7 +2,8 @@
 
 from datetime import datetime, timedelta
 
-from qlop.model.bugs import Hides
+from qlop.daemon.web import bug_query
+from qlop.model.bugs import Hides, contained
 from qlop.model.evidence import patience
 from qlop.model.status.view import View
 from qlop.model.text.line import printable
@@ -47,10 +48,11 @@ def why_not_ready(view: View) -> str:
         return "starting: no cycle has finished yet"
     if view.journal_error:
         return f"the journal can't be written: {view.journal_error}"
-    try:
-        view.orders()
-    except PortError as error:
-        return f"the orders of people can't be read: {error}"
+    with contained(bug_query.ORDERS):
+        try:
+            view.active_orders()
+        except PortError as error:
+            return f"the orders of people can't be read: {error}"
     if status.revision is None:
         return status.stalled or "no valid manifests have been read yet"
     return (

@@ -72,7 +72,7 @@ def changes(
     """Return who changed what. While cycles fail, the text ends with the orders in force."""
     orders = []
     if bug_query.cycles_fail(view):
-        newest = bug_query.newest_orders(view.orders, view.now)
+        newest = bug_query.newest_orders(view.active_orders, view.orders, view.now)
         finished = bug_query.finished_ids(newest, view)
         orders = bug_query.order_lines(newest, finished, is_whole=is_whole)
     parts = ShownParts("the history")

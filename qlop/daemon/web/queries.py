@@ -1,32 +1,29 @@
 """Answer the requests of commands that only read. Features have their own."""
 
-from collections.abc import Sequence
-from dataclasses import replace
 from functools import partial
 
-from qlop.daemon.web import bug_query, explain_query, guests_query, history_query, status_query
-from qlop.daemon.web.bodies import orders_answer
+from qlop.daemon.web import (
+    bug_query,
+    explain_query,
+    guests_query,
+    history_query,
+    order_query,
+    status_query,
+)
 from qlop.model.history.selection import (
     WITHOUT_BACKUPS,
     Selection,
 )
-from qlop.model.orders.active_orders import fold
-from qlop.model.orders.orders import Order
-from qlop.model.orders.renames import with_new_names
 from qlop.model.status.guest_names import AmbiguousNameError
-from qlop.model.status.guest_record import GuestRecords
-from qlop.model.status.silences import includes, includes_node
 from qlop.model.status.view import View
 from qlop.model.text import line
 from qlop.model.text.json_value import Plain, json_value
 from qlop.model.text.labelled import labelled
 from qlop.model.text.line import in_zone
 from qlop.model.text.route import Answer, NoAnswerError, Routes
-from qlop.ports import PortError
 from qlop.reporting.render import (
     commit_report,
     event,
-    order_progress,
     plan,
     site_progress,
 )
@@ -80,60 +77,6 @@ def _events(view: View) -> Answer:
     return [*map(event.event_document, view.events)], lines
 
 
-def _read_orders(view: View) -> Sequence[Order]:
-    try:
-        return view.orders()
-    except PortError as error:
-        raise NoAnswerError(503, f"The orders of people can't be read: {error}") from error
-
-
-def _orders(view: View) -> Answer:
-    orders = bug_query.orders_in_force(_read_orders(view), view.now)
-    finished = bug_query.finished_ids(orders, view)
-    return orders_answer(orders, book=view.order_book(), finished=[*finished])
-
-
-def silenced(view: View) -> Answer:
-    """Return each guest and node with the ids of the silences that are for it, at any time."""
-    if view.status is None:
-        raise NoAnswerError(503)
-    inputs = view.with_stored_orders()
-    stored = (inputs.orders if inputs else fold(_read_orders(view))).silences
-    rows: list[Plain] = []
-    for guest in GuestRecords(view.status):
-        ids = [order.id for order in stored if includes(order, guest)]
-        rows.append({"name": guest.label, "silences": [*ids]})
-    for node in view.status.nodes:
-        ids = [order.id for order in stored if includes_node(order, node.name)]
-        rows.append({"name": f"node {node.name}", "silences": [*ids]})
-    return rows, []
-
-
-def _order(view: View, wanted: str) -> Answer:
-    bug_query.require_plan(view)
-    progress = progress_of(view, wanted)
-    return json_value(progress), [line.line(progress.message)]
-
-
-def progress_of(view: View, wanted: str) -> order_progress.OrderProgress:
-    """Return how far an order is.
-
-    Raises:
-        NoAnswerError: if there is no such order, or no status yet.
-    """
-    orders = _read_orders(view)
-    order = next((one for one in with_new_names(orders) if one.id == wanted), None)
-    if not isinstance(order, order_progress.Followed):
-        raise NoAnswerError(404, "No restore, restore test or backup has this id.\n")
-    if view.status is None:
-        raise NoAnswerError(503)
-    found = order_progress.REVOKED
-    if order in fold(orders):
-        found = order_progress.progress(order, view.inputs, view.status, view.records)
-    labels = view.labels
-    return replace(found, message=labels.text(found.message), remedy=labels.text(found.remedy))
-
-
 def _progress(view: View) -> Answer:
     bug_query.require_plan(view)
     if view.inputs is None or view.status is None:
@@ -180,12 +123,12 @@ ROUTES: Routes = {
     "GET /in-force": _in_force,
     "GET /names/{name}": _name,
     "GET /page/labels": _labels,
-    "GET /page/silenced": silenced,
+    "GET /page/silenced": order_query.silenced,
     "GET /plan": _plan,
     "GET /explain/{name}": explain_query.explanations,
     "GET /events": _events,
-    "GET /orders": _orders,
-    "GET /orders/{wanted}": _order,
+    "GET /orders": order_query.in_force,
+    "GET /orders/progress/{wanted}": order_query.progress,
     "GET /progress": _progress,
     **{
         f"GET /{start}{name}{since}": partial(history_query.changes, is_whole=is_whole)

@@ -19,7 +19,11 @@ from qlop.reporting.render.status.situation import situation_of
 def briefing(view: View, since: str | None = None, *, is_whole: bool = False) -> LateAnswer:
     """Return what is down, what needs a person, what waits, and what qlop has done."""
     has_failed_cycle = bug_query.cycles_fail(view)
-    orders = bug_query.newest_orders(view.orders, view.now) if has_failed_cycle else None
+    orders = (
+        bug_query.newest_orders(view.active_orders, view.orders, view.now)
+        if has_failed_cycle
+        else None
+    )
     finished = bug_query.finished_ids(orders, view)
     if view.status is None and has_failed_cycle:
         listed = line.plain(bug_query.order_lines(orders, finished, is_whole=is_whole))

@@ -22,6 +22,7 @@ from qlop.cycle.observer.cluster.crash_watch import CrashWatch
 from qlop.cycle.observer.health.confined import ConfinedProber
 from qlop.cycle.observer.health.monitor import HealthMonitor
 from qlop.cycle.observer.observer import Observer
+from qlop.features.backups.plan.timed import finished
 from qlop.model.bugs import Hides, contained, judgement
 from qlop.model.desired.state import Desired
 from qlop.model.features.dumps import DumpWork
@@ -150,6 +151,9 @@ class Components:
         reasons |= ordered_guests.ended(runner.order_watch.known, inputs.observed)
         if result.plan is not None:
             reasons |= result.plan.ended_orders
+            if gone := finished.snapshots(inputs, result.plan):
+                with contextlib.suppress(PortError):  # The next cycle tries again.
+                    self.book.finish(gone)
         ends: list[Order] = [
             *noticed_failovers.orders(inputs, result.status),
             *home_orders.begun(inputs),

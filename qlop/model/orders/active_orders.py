@@ -18,7 +18,7 @@ from qlop.model.action.action import (
 )
 from qlop.model.action.action_id import approval_key
 from qlop.model.guest.purpose import Purpose
-from qlop.model.ids import ActionId, OrderId, ServiceName, VmId
+from qlop.model.ids import ActionId, NodeName, OrderId, ServiceName, VmId
 from qlop.model.orders import orders as kind
 from qlop.model.orders.endless import written_end
 from qlop.model.orders.orders import Order
@@ -167,6 +167,8 @@ def fold(records: Iterable[Order]) -> Orders:
     """
     active: dict[OrderId, Order] = {}
     restores: dict[tuple[ServiceName, int], OrderId] = {}
+    snapshots: dict[VmId, dict[OrderId, OrderId]] = {}
+    returns: dict[NodeName, list[OrderId]] = {}
     for order in with_new_names(records):
         if isinstance(order, kind.Restore | kind.UndoRestore):
             active.pop(restores.get(order.replica, order.id), None)
@@ -177,8 +179,8 @@ def fold(records: Iterable[Order]) -> Orders:
                 isinstance(last, kind.Restore) and last.replaces
             ):
                 del active[last.id]
-        for ended in _ended_by(order, active.values()):
-            del active[ended]
+        for ended in _ended_by(order, snapshots, returns):
+            active.pop(ended, None)
         if isinstance(order, kind.Revoke):
             revoked = active.pop(order.order, None)
             if isinstance(revoked, kind.Silence):
@@ -200,17 +202,27 @@ def _has_lost_drain(order: Order, active: Mapping[OrderId, Order]) -> bool:
     return isinstance(order, kind.Approve) and bool(order.drain) and order.drain not in active
 
 
-def _ended_by(order: Order, active: Iterable[Order]) -> list[OrderId]:
-    """Return the orders that ``order`` ends for good, also if it is revoked itself."""
+def _ended_by(
+    order: Order,
+    snapshots: dict[VmId, dict[OrderId, OrderId]],
+    returns: dict[NodeName, list[OrderId]],
+) -> Iterable[OrderId]:
+    """Return the orders that ``order`` ends for good, also if it is revoked itself.
+
+    It keeps the last order about each snapshot, and the approvals of each return, up to date.
+    """
     if isinstance(order, kind.Drain | kind.CancelReturn):
-        approvals = (other for other in active if isinstance(other, kind.Approve))
-        return [approval.id for approval in approvals if approval.returns_to == order.node]
-    earlier = (other for other in active if isinstance(other, KeepSnapshot))
-    if isinstance(order, KeepSnapshot):
-        return [other.id for other in earlier if other.first == order.first]
+        return returns.pop(order.node, ())
     if isinstance(order, kind.Release):
-        return [other.id for other in earlier if other.vmid == order.vmid]
-    return []
+        return snapshots.pop(order.vmid, {}).values()
+    if isinstance(order, KeepSnapshot):
+        of_guest = snapshots.setdefault(order.vmid, {})
+        earlier = of_guest.get(order.first, order.id)
+        of_guest[order.first] = order.id
+        return (earlier,)
+    if isinstance(order, kind.Approve) and order.returns_to is not None:
+        returns.setdefault(order.returns_to, []).append(order.id)
+    return ()
 
 
 def in_force(orders: Orders, now: datetime) -> Orders:

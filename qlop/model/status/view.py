@@ -25,8 +25,9 @@ if TYPE_CHECKING:
     from qlop.model.history.incident import Incident
     from qlop.model.history.selection import Records
     from qlop.model.ids import GuestName, VmId
-    from qlop.model.observed.state import ObservedGuest
-    from qlop.model.observed.usage import UsageSeries
+    from qlop.model.observed.state import Observed, ObservedGuest
+    from qlop.model.observed.usage import Usage, UsageSeries
+    from qlop.model.orders.active_orders import Orders
     from qlop.model.orders.orders import Head, Order, Restore
     from qlop.model.plan.plan import Plan, PlanInput
     from qlop.model.plan.preview import Foresight, Preview, Review
@@ -73,6 +74,8 @@ class View:
     """Reads the journal, oldest record first."""
     orders: Callable[[], Sequence[Order]]
     """Reads all orders, oldest first. Raises ``PortError`` if this fails."""
+    active_orders: Callable[[], Orders]
+    """Reads them as a cycle does. Only the history needs ``orders``, which grows for ever."""
     order_book: Callable[[], str]
     """Returns the identity of the order book (``journal.orderbook.identity``)."""
     metrics: Callable[[], bytes]
@@ -160,12 +163,11 @@ class View:
 
     def with_stored_orders(self) -> PlanInput | None:
         """Return the input of the last plan, also with the orders that were given since then."""
-        from qlop.model.orders.active_orders import fold  # noqa: PLC0415
         from qlop.model.status.ordered_guests import for_present_guests  # noqa: PLC0415
 
         if self.inputs is None:
             return None
-        orders = for_present_guests(fold(self.orders()), self.inputs.observed)
+        orders = for_present_guests(self.active_orders(), self.inputs.observed)
         return replace(self.inputs, orders=orders)
 
     def local(self, text: str) -> str:
@@ -184,6 +186,13 @@ class Control(Protocol):
 
     def fetch(self) -> None:
         """Fetch the git repository of the manifests soon. Do not wait for it."""
+
+    async def addresses_now(self, observed: Observed) -> Usage:
+        """Ask all guests for their addresses.
+
+        Raises:
+            CommandError: if the addresses of the nodes can't be read.
+        """
 
     async def give(self, orders: Sequence[Order]) -> None:
         """Check and store all ``orders``, and request a cycle.

@@ -279,7 +279,9 @@ def _attempt(
     """
     unseen = {expect.ORDER.get(one.intended) for one in inputs.history.inflight.values()}
     if order.id in inputs.history.restarted - unseen:
-        for entry in reversed(history.entries(records(about(order.service)), order.service)):
+        for entry in reversed(
+            history.entries(records(about(order.service, order.at)), order.service)
+        ):
             if (
                 isinstance(entry, history.Attempt)
                 and entry.finished is not None

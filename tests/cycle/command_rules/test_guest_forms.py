@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 from datetime import timedelta
+from functools import partial
 
 import pytest
 
@@ -12,6 +13,7 @@ from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.health import Condition
 from qlop.model.history.records import Inflight
 from qlop.model.messages.command_error import CommandError
+from qlop.model.orders.active_orders import fold
 from qlop.model.orders.orders import Freeze, Restart, Revoke
 from qlop.model.orders.timed_snapshot import KeepSnapshot, SnapshotState, TimedSnapshot
 from tests import builders as b
@@ -43,8 +45,8 @@ def view_of(source=SITE, *, stored=(), **guest_status):
         subject = worlds.subject(name, planned.vmid, planned.verdict)
         subjects.append(replace(subject, is_in_service=True, **guest_status))
     status = replace(CALM, subjects=tuple(subjects), zone="Asia/Jakarta")
-    orders = [*source.orders, *stored]
-    return replace(VIEW, now=b.NOW, inputs=source, plan=plan, status=status, orders=lambda: orders)
+    active = partial(fold, [*source.orders, *stored])
+    return replace(VIEW, now=b.NOW, inputs=source, plan=plan, status=status, active_orders=active)
 
 
 def with_snapshots(*orders, state=SnapshotState.KEPT):
@@ -216,7 +218,8 @@ OF_UPDATE = replace(ENDED, id="update-1", first="update-1")
     ids=["awaits-window", "just-extended", "update-asks", "update-needs-it", "just-kept"],
 )
 def test_ended_snapshot_is_deleted_unless_it_is_still_wanted(old, state, newer, is_deleted):
-    view = replace(with_snapshots(KEPT, old, state=state), orders=lambda: [KEPT, old, *newer])
+    active = partial(fold, [KEPT, old, *newer])
+    view = replace(with_snapshots(KEPT, old, state=state), active_orders=active)
 
     given = all_orders(view, step="delete-ended")
 

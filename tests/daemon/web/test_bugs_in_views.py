@@ -117,7 +117,7 @@ def test_command_without_a_handler_still_fails_at_a_bug():
 
 def test_daemon_without_any_status_lists_the_orders(log):
     view = replace(VIEW, status=None, cycle_error="KeyError")
-    newest = bug_query.newest_orders(view.orders, view.now)[0]
+    newest = bug_query.newest_orders(view.active_orders, view.orders, view.now)[0]
 
     with bugs.handled_by(log), planted(active_orders.fold), pytest.raises(NoAnswerError) as raised:
         status_query.briefing(view)

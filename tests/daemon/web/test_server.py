@@ -2,9 +2,10 @@
 
 import asyncio
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import Never
 
 import aiohttp
 import pytest
@@ -15,7 +16,6 @@ from qlop.daemon.web import health, monitoring, server
 from qlop.daemon.web.listening import Port, listening
 from qlop.daemon.web.tokens import Tokens
 from qlop.daemon.wiring import features
-from qlop.model.orders.orders import Order
 from qlop.model.status.view import View
 from qlop.model.text import line
 from qlop.ports import ErrorKind, PortError
@@ -173,10 +173,10 @@ def test_orders_plans_and_dumps_need_a_token_with_a_name(path: str) -> None:
 
 
 def test_daemon_is_not_ready_while_orders_can_not_be_read() -> None:
-    def refuse() -> Sequence[Order]:
+    def refuse() -> Never:
         raise PortError(ErrorKind.DENIED, "orders.sqlite3: not yours")
 
-    broken = replace(VIEW, orders=refuse)
+    broken = replace(VIEW, orders=refuse, active_orders=refuse)
 
     assert ask("/readyz", broken).status == 503
     assert "orders.sqlite3: not yours" in ask("/readyz", broken).text

@@ -13,6 +13,7 @@ from qlop.model.features.dumps import DumpRequest, DumpTask
 from qlop.model.ids import GuestName, VmId
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.observed.usage import UsageSeries
+from qlop.model.orders.active_orders import fold
 from qlop.model.orders.orders import Head, Order
 from qlop.model.plan.preview import Preview, Review
 from qlop.model.reading import Known, Unknown
@@ -33,6 +34,7 @@ VIEW = View(
     journal_error="",
     records=lambda *_: worlds.RECORDS,
     orders=lambda: worlds.ORDERS,
+    active_orders=lambda: fold(worlds.ORDERS),
     order_book=lambda: "1:2/orders.sqlite3",
     metrics=lambda: b"qlop_up 1\n",
 )

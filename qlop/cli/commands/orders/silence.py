@@ -129,9 +129,9 @@ def show_later_ends(named: Sequence[Order], given: OrderOptions) -> None:
     )
     if answer is None and (view := order_options.view_if_possible(given)):
         from qlop.cli import without_daemon
-        from qlop.daemon.web import queries
+        from qlop.daemon.web import order_query
 
-        answer = without_daemon.ask(queries.silenced, view)
+        answer = without_daemon.ask(order_query.silenced, view)
     covered = documents_in(answer.document) if isinstance(answer, DaemonReply) else []
     for text in silence_ends.notes(silences, stored, covered, datetime.now(UTC)):
         terminal.show_note(text)
