@@ -345,9 +345,11 @@ class Daemon:
             state=self._state,
         ) as parts:
             parts.watch_crashes()
-            name, keeper = "changes in PVE to keep", self.keeper
+            name = "changes in PVE to keep"
             parts.sources.append(
-                Task(name, keeper.run, keeper.findings, hides=Hides.NOTHING, changes=True)
+                Task(
+                    name, self.keeper.run, self.keeper.findings, hides=Hides.NOTHING, changes=True
+                )
             )
             parts.cycle_runner.input_builder.background.writing = self.keeper.writing
             lease.on_loss = parts.stop

@@ -25,7 +25,7 @@ def run(site, command: str) -> str:
     return done.stdout
 
 
-def test_changes_are_pushed_and_a_protected_branch_leads_to_the_clone(site):
+def test_changes_are_pushed_and_a_refused_push_leads_to_the_clone(site):
     with writing_daemon(site) as (_, server):
         for vmid in (10000, 10001):
             site.do(f"root pve1 qm set {vmid} --memory 2048")

@@ -4,7 +4,7 @@ import contextlib
 import json
 import shutil
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 import pytest
@@ -25,10 +25,13 @@ MERGES = {
 
 
 @contextlib.contextmanager
-def protected(root: Path, *names: str, by_hand: str = "keep") -> Iterator[InheritedSite]:
+def protected(
+    root: Path, *names: str, by_hand: str = "keep", privileges: Iterable[str] = ()
+) -> Iterator[InheritedSite]:
+    names = names or ("erp-app",)
     keeps = by_hand == "keep"
     settings = "" if keeps else "keep: {write: true}"
-    with adopted(root, *(names or ["erp-app"]), keeps=keeps, settings=settings) as site:
+    with adopted(root, *names, keeps=keeps, privileges=privileges, settings=settings) as site:
         protection.protect(root / "cluster.git")
         yield site
 
@@ -82,8 +85,7 @@ def test_merge_ends_the_question_and_changes_no_guest(tmp_path, how):
         merge(site, MERGES[how])
 
         assert (branches(site), memory(site), site.tasks("erp-app")) == ([], "12288", tasks)
-        assert "changed in PVE. Keep" not in shown(site)
-        assert BRANCH not in shown(site)
+        assert (LINK in shown(site), asks(site)) == (False, [])
         assert pushes(site) == ["main", BRANCH, BRANCH]
 
 
@@ -107,7 +109,6 @@ def test_question_is_told_once_and_outlasts_a_restart_and_a_takeover(tmp_path):
         assert len(site.titles()) == 1
 
         site.do("guest 104 crash", wait_s=600)
-        print(site.messages)
         assert site.guest("erp-app").is_running
         assert (pushes(site), memory(site)) == (["main", BRANCH], "12288")
 
@@ -171,6 +172,32 @@ def test_closed_request_comes_again_only_if_a_person_asks(tmp_path):
         assert LINK in shown(site)
 
 
+def test_branch_stays_while_the_guest_is_unknown_and_goes_with_the_guest(tmp_path):
+    with protected(tmp_path, "erp-app", "wiki") as site:
+        edit(site, memory="12288")
+        site.do("node pve2 down", wait_s=600)
+        assert branches(site) == [BRANCH]
+        site.do("node pve2 up", wait_s=600)
+        assert LINK in shown(site)
+
+        site.in_gui("erp-app", "POST", "/status/stop")
+        site.in_gui("erp-app", "DELETE")
+        site.sleep_through(KEPT_S)
+
+        assert (branches(site), pushes(site)) == ([], ["main", BRANCH, BRANCH])
+
+
+def test_further_edit_that_needs_a_person_stays_out_of_the_branch(tmp_path):
+    with protected(tmp_path) as site:
+        edit(site, memory="12288")
+
+        site.in_gui("erp-app", "POST", "/status/stop")
+        site.sleep_through(900)
+
+        assert f"{LINK} is outdated" in shown(site)
+        assert pushes(site) == ["main", BRANCH]
+
+
 def test_with_ask_only_a_person_updates_the_branch(tmp_path):
     with protected(tmp_path, by_hand="ask") as site:
         before = memory(site)
@@ -180,7 +207,7 @@ def test_with_ask_only_a_person_updates_the_branch(tmp_path):
         assert f"To keep it, open {LINK}" in shown(site)
 
         edit(site, memory="16384")
-        assert f"{LINK} has an earlier edit" in shown(site)
+        assert f"{LINK} is outdated" in shown(site)
         site.type("qlop keep erp-app")
         assert "memory: 16GiB" in server(site, "show", f"{BRANCH}:erp-app.yaml")
 
@@ -250,10 +277,10 @@ def test_removal_is_withdrawn_when_the_guest_is_restored(tmp_path):
 
 
 def test_kept_job_waits_in_the_branch(tmp_path):
-    with protected(tmp_path) as site:
+    with protected(tmp_path, privileges=["BACKUP_JOBS"]) as site:
         site.add("erp-app", "backup: {storage: nas, schedule: '02:00'}")
         site.sleep_through(KEPT_S)
-        (job,) = [name for name in site.cluster.world.backup_jobs if "qlop" in name]
+        (job,) = [name for name in site.cluster.world.jobs if "qlop" in name]
         site.in_api("PUT", f"/cluster/backup/{job}", schedule="03:00")
         site.sleep_through(900)
         assert LINK in shown(site, "qlop keep erp-app")

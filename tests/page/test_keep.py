@@ -6,6 +6,7 @@ from playwright.sync_api import expect
 from tests.e2e.served import managed_vm, serve_site, service, spec, wait_until
 from tests.e2e.writing_site import git, writing_daemon
 from tests.page.browser import chromium, visiting
+from tests.sources.write import protection
 from tests.time_limits import TIMEOUT_S
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(300)]  # runs a browser
@@ -68,3 +69,29 @@ def test_keep_commits_only_the_edit_that_was_shown_and_undo_commits_nothing(tmp_
     disks, memory = added
     assert ("scsi1" in disks, "5GiB" in disks, memory) == (True, True, "+  memory: 3GiB")
     assert "ani" in git(server, "log", "-1", "--format=%b")
+
+
+def test_keep_shows_the_link_of_a_protected_branch(tmp_path):
+    link = f"{protection.LINKS}qlop/main/desired/app"
+    with serve_site(tmp_path, spec(managed_vm("app", 10000)), speed=10) as site:
+        site.declare(service("app", changes="{byHand: ask}"))
+        site.environment["QLOP_WEB_TOKENS"] = str(tmp_path / "tokens")
+        operator = site.qlop("token", "ani", "--operate").stdout.strip()
+        with (
+            writing_daemon(site) as (daemon, server),
+            chromium() as browser,
+            visiting(browser, f"http://qlop.test:{daemon.port}/") as visit,
+        ):
+            protection.protect(server)
+            site.do("root pve1 qm set 10000 --memory 1024")
+            page = visit.page
+            dialog = page.locator("dialog")
+            page.set_default_timeout(WAIT_MS)
+            visit.sign_in(operator)
+            page.get_by_role("button", name="Keep: app").click()
+
+            dialog.get_by_role("button", name="Keep").click()
+
+            expect(dialog).to_contain_text(f"not in force yet: open {link}", timeout=WAIT_MS)
+            dialog.get_by_role("button", name="Close").click()
+            expect(page.locator(".approval")).to_contain_text(link, timeout=WAIT_MS)

@@ -103,7 +103,8 @@ async def _commit(
         ]
 
     written = await keeper.write_all(editor, by)
-    commit, next_step = commit_in(written) or "", next_step_after(written)
+    commit = commit_in(written) or ""
+    next_step = next_step_after(written)
     return [
         replace(patch, commit=commit, next_step=next_step) if patch.diff else patch
         for patch in patches

@@ -46,10 +46,10 @@ class Writing:
     """The last commit for each guest has the changes that were open at this time."""
     branches: tuple[OwnBranch, ...] = ()
 
-    def branch_of(self, guest: Watched) -> OwnBranch | None:
+    def branch_of(self, guest: GuestName, kind: Kind) -> OwnBranch | None:
         """Return the branch in which changes of a guest wait for their merge."""
         for branch in self.branches:
-            if branch.purpose.kind is Kind.KEEP and branch.purpose.subject == guest.name:
+            if branch.purpose.kind is kind and branch.purpose.subject == guest:
                 return branch
         return None
 

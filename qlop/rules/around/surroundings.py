@@ -10,6 +10,7 @@ from dataclasses import replace
 from enum import Enum
 
 from qlop.model.action.action_id import approval_key
+from qlop.model.desired.own_branch import Kind
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import VmId
 from qlop.model.messages.remedy import Remedy, command
@@ -90,7 +91,9 @@ def question(
     if way.keys:
         keep = Remedy("Keep it: ", command("qlop", "keep", edit.guest), ".")
         effect = way.effect and f"If you keep it: {way.effect}"
-        hints = (Remedy(keep, " ", choice), *filter(None, (effect, way.obstacle)))
+        branch = builder.inputs.writing.branch_of(edit.guest, Kind.AROUND)
+        merge = f"A kept edit waits: {branch.merge_text}." if branch else ""
+        hints = (Remedy(keep, " ", choice), *filter(None, (merge, effect, way.obstacle)))
     else:
         hints = (choice, keep)
     request = Held(

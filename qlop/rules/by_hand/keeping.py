@@ -11,7 +11,7 @@ from hashlib import sha256
 
 from qlop.model.action.action import RebootGuest
 from qlop.model.desired.change_policy import POWER, ChangeMode
-from qlop.model.desired.own_branch import OwnBranch
+from qlop.model.desired.own_branch import Kind, OwnBranch
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest import wording
 from qlop.model.guest.impact import Impact
@@ -75,7 +75,7 @@ def decide(builder: PlanBuilder, live: Fields, found: Watched, *, is_answered: b
         own_reboot=_own_reboot(builder, found),
         left_out=tuple(_left_out(builder, live)),
     )
-    branch = inputs.writing.branch_of(found)
+    branch = inputs.writing.branch_of(found.name, Kind.KEEP)
     asked = _with_branch(asked, branch) if branch else asked
     if not live.want.change_policy.keeps_by_hand:
         return asked
@@ -122,7 +122,7 @@ def _with_branch(asked: Keeping, branch: OwnBranch) -> Keeping:
     elif branch.has(asked.version):
         return replace(asked, remedy=f"To keep it, {branch.merge_text}.")
     else:
-        why = f"The request {branch.link or branch.name} has an earlier edit."
+        why = f"The request {branch.link or branch.name} is outdated."
     return replace(asked, remedy=Remedy(asked.remedy, " ", why))
 
 

@@ -97,10 +97,10 @@ class GitWriter:
         try:
             await self._push("", branch.commit, ref=f"refs/heads/{branch.name}")
         except GitError as error:
-            if not push_errors.is_rejected(error):
-                raise
-            refusal = push_errors.explained(error, self._settings, "delete", branch.name)
-            self.undeleted[branch.name] = str(refusal)
+            failure = push_errors.explained(error, self._settings, "delete", branch.name)
+            if not failure.is_refusal:
+                raise failure from error
+            self.undeleted[branch.name] = str(failure)
 
     async def _propose(
         self, head: str, edits: Sequence[ManifestEdit], purpose: Purpose
@@ -192,7 +192,8 @@ class GitWriter:
         nothing. It only forbids more: a plain push would create a deleted branch, and bring back
         commits that somebody has just removed.
         """
-        ref, place = ref or self._settings.ref, Path(self._settings.url)
+        ref = ref or self._settings.ref
+        place = Path(self._settings.url)
         with receiver.connected(place, self._settings.ref) as connection:
             if connection is not None:
                 connection.settimeout(None)

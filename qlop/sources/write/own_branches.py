@@ -42,7 +42,8 @@ class OwnBranches:
 
     def remember(self, branches: Iterable[OwnBranch]) -> None:
         """Replace the known branches."""
-        before, self._known = self.known, tuple(sorted(branches, key=lambda branch: branch.name))
+        before = self.known
+        self._known = tuple(sorted(branches, key=lambda branch: branch.name))
         if self._known != before:
             rows = [asdict(branch) for branch in self._known]
             self._copy.write(_FILE, json.dumps(rows, default=lambda kind: kind.value))

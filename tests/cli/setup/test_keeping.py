@@ -18,6 +18,7 @@ from qlop.sources.writers import writer_for
 from tests.e2e.commands import qlop
 from tests.e2e.served import SECRET
 from tests.sources import git_server
+from tests.sources.write import protection
 
 pytestmark = pytest.mark.real
 Capture = pytest.CaptureFixture[str]
@@ -87,6 +88,19 @@ def test_existing_site_turns_it_on_and_off(
     if has_git:
         count = ["git", "--git-dir", repository, "rev-list", "--count", "main"]
         assert subprocess.check_output(count) == b"2\n"
+
+
+def test_protected_branch_gets_a_request(config: Path, capsys: Capture) -> None:
+    repository = config.with_name("cluster.git")
+    setup(capsys, config, "--git", str(repository))
+    protection.protect(repository)
+
+    shown = setup(capsys, config, "--keep", "--yes")
+
+    assert f"not in force yet: open {protection.LINKS}qlop/main/by_hand and merge" in shown
+    assert state(config) == (Outcome.PASS, set())
+    subprocess.check_call(["git", "-C", repository, "branch", "-f", "main", "qlop/main/by_hand"])
+    assert state(config) == (Outcome.PASS, {"ask", "plain"})
 
 
 def test_later_exception_stays(config: Path, capsys: Capture) -> None:

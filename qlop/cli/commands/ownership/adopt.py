@@ -66,10 +66,12 @@ def adopt(
     chosen, new, checked, cache = _adoptable(settings, names)
     unmerged: Collection[int] = ()
     if new:
-        socket, wishes = settings.socket_file, Wishes(notes=notes)
-        unmerged = new_manifests.write(socket, new, wishes, given.reason, dry_run=dry_run)
+        wishes = Wishes(notes=notes)
+        unmerged = new_manifests.write(
+            settings.socket_file, new, wishes, given.reason, dry_run=dry_run
+        )
     if not dry_run and (written := [vmid for vmid in new if vmid not in unmerged]):
-        vmids = [*(one.vmid for one in chosen), *written]
+        vmids = [*(preview.vmid for preview in chosen), *written]
         chosen, new, checked, cache = _adoptable(settings, [*map(str, vmids)])
         if new:
             raise CommandError("the new manifests are not in force yet", "run this command again")

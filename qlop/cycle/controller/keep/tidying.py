@@ -57,7 +57,7 @@ class Tidying:
         """Return the branches that no question shows."""
         findings = []
         for branch in self.branches:
-            if branch.purpose.kind is not Kind.KEEP:
+            if branch.purpose.kind not in {Kind.KEEP, Kind.AROUND}:
                 message = f"An edit of the manifests waits in the branch {branch.name}."
                 hint = f"{branch.next_step} To drop the edit, delete the branch."
                 findings.append(_warning(BRANCH_WAITS, branch.name, message, hint))
