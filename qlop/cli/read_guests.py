@@ -34,13 +34,15 @@ def read(
     addresses_of: Callable[[CycleResult], Collection[VmId]] = lambda _: (),
     health_of: Callable[[CycleResult], Collection[VmId]] = lambda _: (),
     asks_all_guests: bool = False,
+    asks_addresses: bool = False,
     tree: SourceTree | None = None,
 ) -> CycleResult:
     """Return the state of the cluster. ``check`` and ``ask`` are those of ``read_more``.
 
     Only the report of risks has the backups of unmanaged guests, and it lists all storages.
     The command waits for the checks of the guests in ``health_of``. With ``asks_all_guests``, it
-    reads the file systems and addresses that the running guests report.
+    reads the file systems and addresses that the running guests report, and with
+    ``asks_addresses`` all that an inventory needs.
     """
 
     async def read_all() -> CycleResult:
@@ -78,6 +80,10 @@ def read(
                     usage = await guest_reports.read_into(
                         parts.api, parts.clock, seen.inputs.observed, status.usage
                     )
+                status = replace(status, usage=usage)
+            if seen.inputs is not None and asks_addresses:
+                with status_line.showing(lambda: "asking the guests"):
+                    usage = await parts.observer.addresses_now(seen.inputs.observed)
                 status = replace(status, usage=usage)
             return replace(seen, status=status)
 

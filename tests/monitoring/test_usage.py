@@ -95,11 +95,9 @@ def test_images_reserved_volumes_bind_mounts_and_impossible_sizes_are_left_out()
         mount("c", "C:\\\x1b\n", "NTFS"),
     ]
 
-    assert parse_file_systems({"result": mounts}) == Known(
-        tuple(
-            FileSystem(mountpoint=path, used_bytes=5, total_bytes=10, device=device, type=kind)
-            for path, device, kind in (("/", "sdb1", "ext4"), ("C:\\", "c", "ntfs"))
-        )
+    assert parse_file_systems({"result": mounts}).value.file_systems == tuple(
+        FileSystem(mountpoint=path, used_bytes=5, total_bytes=10, device=device, type=kind)
+        for path, device, kind in (("/", "sdb1", "ext4"), ("C:\\", "c", "ntfs"))
     )
 
 
@@ -107,7 +105,7 @@ def test_guest_cannot_report_any_number_of_file_systems() -> None:
     found = parse_file_systems({"result": [mount(str(n), f"/{n}") for n in range(500)]})
 
     assert isinstance(found, Known)
-    assert len(found.value) == FILE_SYSTEMS_MAX
+    assert len(found.value.file_systems) == FILE_SYSTEMS_MAX
 
 
 def test_invalid_answers_are_unknown() -> None:

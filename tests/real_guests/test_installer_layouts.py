@@ -124,7 +124,7 @@ def reported(vm: DiskVm) -> tuple[FileSystem, ...]:
         f" until test -e /tmp/agent; do sleep 0.1; done; {ask} | socat -t 20 - unix:/tmp/agent"
     )
     rows = json.loads(output.replace('"/mnt"', '"/"'))["return"]
-    return parse_file_systems({"result": rows}).value
+    return parse_file_systems({"result": rows}).value.file_systems
 
 
 def whole_run(vm: DiskVm, disk: Disk, shell: str = "sh") -> GuestRun:

@@ -18,12 +18,13 @@ from qlop.adapters.pve.calls import read_calls
 from qlop.adapters.pve.parsers import parse, parse_resources, parse_usage
 from qlop.adapters.pve.parsers.parse_resources import ClusterStatus
 from qlop.adapters.pve.parsers.payload import FormatError, Row, objects_of
-from qlop.adapters.pve.reads import api_reads, assemble
+from qlop.adapters.pve.reads import api_reads, assemble, guest_reports
 from qlop.adapters.pve.reads.api_reads import Listings
 from qlop.adapters.pve.reads.archives import BackupReader
 from qlop.adapters.pve.reads.assemble import Overview
 from qlop.adapters.pve.reads.limits import ObserverLimits, WantedReads
 from qlop.adapters.pve.reads.silence import SilenceWatch
+from qlop.adapters.system import progress
 from qlop.cycle.observer.cluster import container_watch
 from qlop.cycle.observer.cluster.change_log import ChangeLog
 from qlop.cycle.observer.cluster.guest_cache import GuestCache
@@ -45,7 +46,7 @@ from qlop.model.history.records import AnyIntended, ObjectIntended
 from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.account import TokenRights
 from qlop.model.observed.state import Observed, ObservedGuest
-from qlop.model.observed.usage import UsageSeries
+from qlop.model.observed.usage import Usage, UsageSeries
 from qlop.model.reading import Known, Unknown
 from qlop.model.subject import service_of_access
 from qlop.model.units import counted
@@ -112,6 +113,7 @@ class Observer:
         self._unreported = UnreportedNodes(api)
         self._silence = SilenceWatch()
         self.usage = UsageReader(api, clock)
+        self._asking_all = progress.Turns()
         self._missing_privilege = ""
         self._rights: TokenRights | None = None
         self._privileges_due: datetime | None = None
@@ -255,6 +257,15 @@ class Observer:
         """Read the statistics of a guest, for a person. No cycle needs them."""
         call = read_calls.guest_history(guest.kind, guest.node, guest.vmid, period)
         return await api_reads.ask(self._api, call, parse_usage.parse_guest_history)
+
+    async def addresses_now(self, observed: Observed) -> Usage:
+        """Ask all guests for their addresses. Callers take turns, so they block no node.
+
+        Raises:
+            CommandError: if the addresses of the nodes can't be read.
+        """
+        async with self._asking_all:
+            return await guest_reports.read_addresses(self._api, self._clock, observed)
 
     @property
     def cache(self) -> ObserverCache:

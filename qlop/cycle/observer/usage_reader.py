@@ -202,7 +202,7 @@ class UsageReader:
         found = await self._ask(call, parse_usage.parse_file_systems)
         if isinstance(found, Known):
             reads.failures = 0
-            return VmDetails(file_systems=found.value, agent_answers=True)
+            return found.value
         reads.failures += 1
         before = before or VmDetails()
         since = before.silent_since or reads.at

@@ -45,6 +45,11 @@ class VmDetails:
     """The figures of a VM that are not in PVE's list of guests."""
 
     file_systems: tuple[FileSystem, ...] = ()
+    """The fullest ones, if the VM has many."""
+    unlisted_bytes: int = 0
+    """The used space of all others."""
+    lacks_root: bool = False
+    """The agent measures file systems below ``/``, but not that one. It does not list ZFS."""
     agent_answers: bool | None = None
     """None if the guest agent was not asked."""
     page_faults_per_s: float | None = None
@@ -139,6 +144,8 @@ class Usage:
     """The last report of each guest, also of a stopped one. Views read ``GuestRecords`` instead."""
     unasked: frozenset[VmId] = frozenset()
     """The guests that ran when qlop started, and were not asked for their addresses yet."""
+    node_addresses: frozenset[str] = frozenset()
+    """The addresses of the nodes. They are read only for an inventory."""
     nodes: Mapping[NodeName, Load] = field(default_factory=dict)
     storages: tuple[StorageUsage, ...] = ()
     inactive_storages: tuple[tuple[StorageId, NodeName], ...] = ()

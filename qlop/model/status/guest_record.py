@@ -16,7 +16,7 @@ from qlop.model.ids import NodeName, VmId
 from qlop.model.messages.labels import Labels
 from qlop.model.observed.state import ObservedGuest, ObservedSnapshot
 from qlop.model.observed.unmanaged import Unmanaged
-from qlop.model.observed.usage import FileSystem
+from qlop.model.observed.usage import FileSystem, VmDetails
 from qlop.model.orders.timed_snapshot import SnapshotState, TimedSnapshot
 from qlop.model.reading import Known
 from qlop.model.status.guest_outage import is_missing, outage_of, with_failed_checks
@@ -62,6 +62,10 @@ class _ForViews:
         listed = entry.address if entry else ""
         found = own_addresses(guest.in_pve, self._want(guest), report, status.at, listed=listed)
         return found if status.is_read else tuple(replace(one, is_current=False) for one in found)
+
+    def details(self, guest: GuestRecord) -> VmDetails:
+        found = self._status.usage.details.get(guest.vmid) if guest.vmid else None
+        return found or VmDetails()
 
     def names_in_pve(self, guest: ObservedGuest) -> tuple[str, ...]:
         return guest.name, *self._status.seen.former_names.get(guest.vmid, ())
@@ -117,6 +121,25 @@ class GuestRecord:
     def addresses(self) -> tuple[GuestAddress, ...]:
         """Return the fixed, stated and reported addresses of the guest, the current ones first."""
         return self._for_views.addresses(self)
+
+    @property
+    def unlisted_bytes(self) -> int:
+        """Return the used space of the file systems that are too many for ``file_systems``."""
+        return self._for_views.details(self).unlisted_bytes
+
+    @property
+    def unmeasured_mount_points(self) -> tuple[str, ...] | None:
+        """Return the mount points that no figure includes, None if they are unknown.
+
+        PVE measures only the root file system of a container.
+        """
+        if self.in_pve is None or self.in_pve.kind is GuestKind.VM:
+            return ("/",) if self._for_views.details(self).lacks_root else ()
+        if not isinstance(self.in_pve.config, Known):
+            return None
+        disks = self.in_pve.config.value.attached.values()
+        mounted = (disk for disk in disks if disk.slot != "rootfs")
+        return tuple(sorted(disk.properties.get("mp", disk.slot) for disk in mounted))
 
     @property
     def checks(self) -> tuple[Check, ...]:

@@ -76,6 +76,7 @@ def space_lines(guest: GuestRecord) -> list[Line]:
         for disk in guest.file_systems
     ]
     lines = table(rows, indent="    ")
+    lines += [line(f"    {text}") for text in unlisted_space(guest)]
     full = [disk for disk in guest.file_systems if disk.type and disk.used_share >= FREED_SHARE]
     for disk in full:
         if commands := grow_commands(disk, guest.file_systems):
@@ -86,6 +87,16 @@ def space_lines(guest: GuestRecord) -> list[Line]:
     if full:
         lines.append(line(f"    The steps for each layout of a disk are in {PAGE}."))
     return lines
+
+
+def unlisted_space(guest: GuestRecord) -> list[str]:
+    """Return what the list of a guest's file systems leaves out."""
+    texts = []
+    if guest.unlisted_bytes:
+        texts.append("More file systems exist, which are less full")
+    if guest.file_systems and guest.unmeasured_mount_points != ():
+        texts.append(f"Not measured: {', '.join(guest.unmeasured_mount_points or '?')}")
+    return texts
 
 
 def snapshot_lines(guest: GuestRecord) -> list[Line]:
@@ -120,6 +131,7 @@ def record_document(guest: GuestRecord) -> Document:
         "outage": json_value(guest.outage),
         "backup": json_value(guest.backup),
         "file_systems": json_value(guest.file_systems or None),
+        "unmeasured_mount_points": json_value(guest.unmeasured_mount_points),
         "lock": guest.lock,
         "snapshots": json_value(guest.snapshots),
     }

@@ -115,7 +115,7 @@ def test_commands_are_those_for_the_grown_disk():
         | {"disk": [{"serial": f"0QEMU_QEMU_HARDDISK_drive-{slot}"}]}
         for name, slot in (("sda1", "scsi10"), ("sdb", "scsi1"))
     ]
-    found = parse_file_systems({"result": rows}).value
+    found = parse_file_systems({"result": rows}).value.file_systems
 
     assert by_hand(found, ["scsi1"]).startswith("To grow /sdb by hand, run `resize2fs /dev/sdb`")
     assert "`" not in by_hand(found, ["scsi2"])

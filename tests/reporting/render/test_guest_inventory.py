@@ -137,7 +137,7 @@ def test_filter_changes_no_name_and_the_notes_tell_of_each_surprise() -> None:
     host, group, address = made.notes
     assert "web (100) is the host web-100" in host
     assert "a-b is the group tag_a_dash_b" in group
-    assert "without a known address: web-100." in address
+    assert "without a known address of their own: web-100." in address
 
 
 def test_outdated_table_gives_no_inventory() -> None:

@@ -15,7 +15,7 @@ from qlop.adapters.pve.parsers.payload import (
 )
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.observed.mount_table import DiskAddress, MountEntry, MountTable
-from qlop.model.observed.usage import FileSystem, Load, UsageSeries
+from qlop.model.observed.usage import FileSystem, Load, UsageSeries, VmDetails
 from qlop.ports import Json
 
 FILE_SYSTEMS_MAX = 16
@@ -81,19 +81,21 @@ def parse_guest_load(payload: Json, vmid: int) -> list[Load]:
 
 
 @reading_of("file systems")
-def parse_file_systems(payload: Json) -> tuple[FileSystem, ...]:
-    """Return the file systems in ``GET …/agent/get-fsinfo``, the fullest ones if there are many.
+def parse_file_systems(payload: Json) -> VmDetails:
+    """Return the file systems in ``GET …/agent/get-fsinfo``.
 
-    A device with several mount points is returned once, with the shortest one. The result is
-    empty for an agent that lacks this command, fails at it, or tells no sizes.
+    A device with several mount points is returned once, with the shortest one. There is
+    none for an agent that lacks this command, fails at it, or tells no sizes.
     """
     result = row_of(payload).get("result")
     if _has_failed(result):
-        return ()
+        return VmDetails(agent_answers=True)
     rows = rows_of(result)
     devices: dict[str, FileSystem] = {}
+    images = set()
     for row in sorted(rows, key=lambda row: len(text(row, "mountpoint"))):
         if text(row, "type").lower() in _ALWAYS_FULL or text(row, "mountpoint") == _RESERVED:
+            images.add(text(row, "mountpoint"))
             continue
         path = "".join(filter(str.isprintable, text(row, "mountpoint")[:MOUNTPOINT_LENGTH_MAX]))
         for found in _file_system(path, integer(row, "used-bytes"), integer(row, "total-bytes")):
@@ -101,8 +103,14 @@ def parse_file_systems(payload: Json) -> tuple[FileSystem, ...]:
             named = replace(found, device=device, type=kind.lower(), slot=_slot(row))
             devices.setdefault(text(row, "name", path), named)
     by_path = {found.mountpoint: found for found in devices.values()}
-    fullest = sorted(by_path, key=lambda path: -by_path[path].used_share)[:FILE_SYSTEMS_MAX]
-    return tuple(by_path[path] for path in sorted(fullest))
+    by_share = sorted(by_path, key=lambda path: -by_path[path].used_share)
+    has_folders = any(path.startswith("/") for path in by_path)
+    return VmDetails(
+        file_systems=tuple(by_path[path] for path in sorted(by_share[:FILE_SYSTEMS_MAX])),
+        unlisted_bytes=sum(by_path[path].used_bytes for path in by_share[FILE_SYSTEMS_MAX:]),
+        lacks_root=has_folders and "/" not in {*by_path, *images},
+        agent_answers=True,
+    )
 
 
 @reading_of("mounts")

@@ -11,6 +11,7 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.reading import Known
 from qlop.model.status.guest_record import GuestRecord
 from qlop.model.units import rounded_size
+from qlop.reporting.render.guest_record import unlisted_space
 from qlop.reporting.render.handbook import cells
 from qlop.reporting.render.handbook.facts import Facts
 
@@ -126,6 +127,7 @@ def _space(guest: GuestRecord) -> str:
         if disk.used_share > NEARLY_FULL:
             text += f" (**over {NEARLY_FULL:.0%} used**)"
         texts.append(text)
+    texts += map(cells.text, unlisted_space(guest))
     return "; ".join(texts) or cells.UNKNOWN
 
 

@@ -80,6 +80,8 @@ def _state(row: GuestRow) -> Cell:
         return _cell(word, f"{power}, {CONDITION_WORDS[row.health]}", tone)
     if is_calm or row.state is GuestState.UNKNOWN:
         return _cell(power, tone=tone)
+    if row.power is Power.RUNNING and row.health is not None:
+        return _cell(word, f"{power}, {CONDITION_WORDS[row.health]}, {word}", tone)
     return _cell(power if row.power is None else word, f"{power}, {word}", tone)
 
 

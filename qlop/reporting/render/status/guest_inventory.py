@@ -8,6 +8,7 @@ import ipaddress
 import re
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 
 from qlop.model.addresses.cards import may_be_probed
 from qlop.model.guest.guest import GuestKind, Power
@@ -59,7 +60,12 @@ def inventory(table: GuestTable, chosen: Iterable[GuestRow]) -> Inventory:
         raise CommandError(f"No inventory was written. {table.problem}")
     host_names = _host_names([row for row in table.guests if row.power is not None])
     group_names = _group_names({source for row in table.guests for source in _sources(row)})
-    hosts = {host_names[row.subject]: row for row in chosen if row.power is not None}
+    shared = _shared_addresses(table.guests)
+    hosts = {}
+    for row in chosen:
+        if row.power is not None:
+            own = (found for found in row.addresses or () if found.address not in shared)
+            hosts[host_names[row.subject]] = replace(row, addresses=tuple(own))
     groups: dict[str, list[str]] = {name: [] for name in _FIXED_GROUPS}
     lines = ["all:", "  hosts:"]
     for host, row in hosts.items():
@@ -72,7 +78,19 @@ def inventory(table: GuestTable, chosen: Iterable[GuestRow]) -> Inventory:
         lines.extend((f"    {group}:", "      hosts:"))
         lines.extend(f"        {quoted(host)}:" for host in members)
     shown = {source: name for source, name in group_names.items() if name in groups}
-    return Inventory(text="\n".join([*lines, ""]), notes=tuple(_notes(hosts, shown)))
+    notes = [*_notes(hosts, shown)]
+    for address, labels in shared.items():
+        notes.append(f"No host gets {address}, because several guests have it: {labels}.")
+    return Inventory(text="\n".join([*lines, ""]), notes=tuple(notes))
+
+
+def _shared_addresses(rows: Iterable[GuestRow]) -> dict[str, str]:
+    """Return the addresses that several guests have, with their names. Any of them may answer."""
+    owners = defaultdict(list)
+    for row in rows:
+        for address in _addresses(row):
+            owners[address].append(f"{row.label} ({row.vmid})")
+    return {address: ", ".join(names) for address, names in owners.items() if len(names) > 1}
 
 
 def _variables(row: GuestRow) -> Iterator[tuple[str, str]]:
@@ -89,9 +107,13 @@ def _variables(row: GuestRow) -> Iterator[tuple[str, str]]:
 
 
 def _address(row: GuestRow) -> str | None:
-    """Return the first address at which a guest answers now. ssh gets it as an argument."""
+    return next(_addresses(row), None)
+
+
+def _addresses(row: GuestRow) -> Iterator[str]:
+    """Yield the addresses at which a guest answers now. ssh gets one as an argument."""
     if row.power is not Power.RUNNING:
-        return None
+        return
     for found in row.addresses or ():
         try:
             address = ipaddress.ip_address(found.address)
@@ -99,8 +121,7 @@ def _address(row: GuestRow) -> str | None:
             continue
         has_zone = "%" in found.address  # Python accepts any text as the zone of IPv6.
         if found.is_current and not has_zone and may_be_probed(found.address):
-            return str(address)
-    return None
+            yield str(address)
 
 
 def _fixed_groups(row: GuestRow) -> Iterator[str]:
@@ -132,25 +153,34 @@ def _sources(row: GuestRow) -> Iterator[Source]:
 
 
 def _host_names(rows: Sequence[GuestRow]) -> dict[str, str]:
-    """Return a name for each subject. A shared name stays with the guest of the manifests."""
-    counts = Counter(row.name for row in rows)
+    """Return the name in PVE for each subject, if that is possible.
+
+    A shared name stays with the only guest that has a manifest, so that a clone renames no host.
+    """
+    counts = Counter(map(_name, rows))
+    with_manifest = Counter(_name(row) for row in rows if row.service)
     names = {}
     for row in rows:
-        is_own = counts[row.name] == 1 or row.subject == row.name
-        if is_own and _HOST.fullmatch(row.name) and row.name not in _RESERVED_HOSTS:
-            names[row.subject] = row.name
+        name = _name(row)
+        is_own = counts[name] == 1 or (bool(row.service) and with_manifest[name] == 1)
+        if is_own and _HOST.fullmatch(name) and name not in _RESERVED_HOSTS:
+            names[row.subject] = name
     taken = set(names.values())
     for row in rows:
         if row.subject in names:
             continue
         suffix = f"-{row.vmid or 'guest'}"
-        harmless = _NOT_IN_HOST.sub("-", row.name).strip("-.").removesuffix(suffix)
+        harmless = _NOT_IN_HOST.sub("-", _name(row)).strip("-.").removesuffix(suffix)
         name = f"{harmless or 'guest'}{suffix}"
         while name in taken:
             name += suffix
         taken.add(name)
         names[row.subject] = name
     return names
+
+
+def _name(row: GuestRow) -> str:
+    return row.name_in_pve or row.name
 
 
 def _usual_group(source: Source) -> str:
@@ -188,7 +218,7 @@ def _spelled(found: re.Match[str]) -> str:
 
 def _notes(hosts: Mapping[str, GuestRow], groups: Mapping[Source, str]) -> Iterator[str]:
     for host, row in hosts.items():
-        if host != row.name:
+        if host != _name(row):
             yield f"Guest {row.subject} is the host {host}: its name is shared, or unfit for Ansible."
     for source, name in groups.items():
         if name != _usual_group(source):
@@ -203,6 +233,6 @@ def _notes(hosts: Mapping[str, GuestRow], groups: Mapping[Source, str]) -> Itera
         )
     if lacking := [host for host, row in hosts.items() if _address(row) is None]:
         yield (
-            f"Not running, or without a known address: {', '.join(lacking)}. Ansible reports these"
-            " hosts as unreachable. To skip them, add --limit '!no_address'."
+            f"Not running, or without a known address of their own: {', '.join(lacking)}."
+            " Ansible reports these hosts as unreachable. To skip them, add --limit '!no_address'."
         )

@@ -175,7 +175,7 @@ def _unmeasured_note(rows: Sequence[GuestRow]) -> list[Line]:
     if not names:
         return []
     text = (
-        f"{AND_MORE} means that PVE measures only the root file system of a container."
+        f"{AND_MORE} means that the figure is incomplete."
         f" Not measured: {first_names(names, _NAMES_SHOWN)}"
     )
     return [line(Span(printable(text), Tone.DIM))]

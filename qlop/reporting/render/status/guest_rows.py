@@ -37,6 +37,8 @@ class GuestRow:
     """Its name in the manifests, else its name in PVE. Several guests may have the same one."""
     label: str
     """The name that people read. It differs after a rename in the GUI."""
+    name_in_pve: str | None
+    """None if the guest does not exist, or PVE does not tell its name."""
     subject: str
     """Its unique name in problems and orders: that in the manifests, else ``NAME (VMID)``."""
     vmid: VmId | None
@@ -66,7 +68,7 @@ class GuestRow:
     """How full ``fullest`` is, from 0 to 1."""
     fullest: FileSystem | None
     unmeasured_mount_points: tuple[str, ...] | None = ()
-    """Those of a container: PVE measures only its root file system. None if they are unknown."""
+    """The mount points that the figures leave out. None if they are unknown."""
     addresses: tuple[GuestAddress, ...] | None
     """The current ones first. None if the guest may have an address that qlop does not know."""
     tags: tuple[str, ...] | None
@@ -132,6 +134,7 @@ def guest_row(situation: Situation, guest: GuestRecord) -> GuestRow:
     load = situation.load_of(guest) if is_running else None
     file_systems = guest.file_systems if is_running else ()
     fullest = max(file_systems, key=lambda found: found.used_share, default=None)
+    used_bytes = sum(found.used_bytes for found in file_systems) + guest.unlisted_bytes
     listed = guest.in_pve or guest.unmanaged or want or declared
     kind = listed.kind if listed else None
     os_type = os_type_of(guest.in_pve) or (want.options.get("ostype") if want else None)
@@ -142,6 +145,7 @@ def guest_row(situation: Situation, guest: GuestRecord) -> GuestRow:
     return GuestRow(
         name=guest.short_name,
         label=situation.labels.beside_vmid(guest.name) if declared else guest.short_name,
+        name_in_pve=next(filter(None, guest.names_in_pve), None),
         subject=guest.name,
         vmid=guest.vmid,
         kind=kind,
@@ -157,10 +161,10 @@ def guest_row(situation: Situation, guest: GuestRecord) -> GuestRow:
         memory_share=load.memory_share if load else None,
         memory_used_bytes=load.memory_used_bytes if load else None,
         memory_bytes=memory_bytes or None,
-        disk_used_bytes=sum(found.used_bytes for found in file_systems) if fullest else None,
+        disk_used_bytes=used_bytes if fullest else None,
         disk_share=fullest.used_share if fullest else None,
         fullest=fullest,
-        unmeasured_mount_points=_mount_points(guest) if kind is GuestKind.CONTAINER else (),
+        unmeasured_mount_points=guest.unmeasured_mount_points,
         addresses=guest.addresses or (() if _has_no_address(guest, power) else None),
         tags=_tags(guest, want),
         backup_at=backup.newest_at if backup else None,
@@ -180,14 +184,6 @@ def _condition(situation: Situation, guest: GuestRecord) -> Condition | None:
     if health is None:
         return Condition.UNKNOWN if guest.has_checks and guest.power is Power.RUNNING else None
     return health.condition if situation.is_current else Condition.UNKNOWN
-
-
-def _mount_points(container: GuestRecord) -> tuple[str, ...] | None:
-    config = container.in_pve.config if container.in_pve else None
-    if not isinstance(config, Known):
-        return None
-    disks = (disk for disk in config.value.attached.values() if disk.slot != "rootfs")
-    return tuple(sorted(disk.properties.get("mp", disk.slot) for disk in disks))
 
 
 def _has_no_address(guest: GuestRecord, power: Power | None) -> bool:
