@@ -86,9 +86,14 @@ def exit_code(document: Document) -> int:
         return 1
     if any(document.get(key) for key in ("actions", "asks", "fuses", "changed_keys")):
         return 2
-    # Without the manifests in force, only the planner knows that a waiting change is new.
-    verdicts = documents_in(document.get("verdicts"))
-    return 2 if any(verdict.get("new_change") for verdict in verdicts) else 0
+    outcomes = documents_in(document.get("outcomes"))
+    changed = {str(one.get("guest")) for one in outcomes if one.get("outcome") == "now"}
+    for verdict in documents_in(document.get("verdicts")):
+        waits_for_window = verdict.get("reason") == "window" and verdict.get("subject") in changed
+        # Without the manifests in force, only the planner knows that a waiting change is new.
+        if waits_for_window or verdict.get("new_change"):
+            return 2
+    return 0
 
 
 def _failure(document: Document, *, strict: bool, fail_on_removal: bool) -> _Failure | None:

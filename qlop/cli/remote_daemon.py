@@ -89,7 +89,8 @@ def at(url: str, token_file: Path, ca_file: Path | None) -> RemoteDaemon:
     Raises:
         CommandError: if the address or a file is invalid.
     """
-    url, tls = daemon_access.checked_url(url), daemon_access.tls(ca_file)
+    url = daemon_access.checked_url(url)
+    tls = daemon_access.tls(ca_file)
     if not token_file.exists():  # The name may be the token itself, so no log gets it.
         raise CommandError(
             "The file of --token-file or QLOP_TOKEN_FILE was not found.",

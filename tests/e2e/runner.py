@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from pathlib import Path
 
+from pvesim.cluster_spec import GuestSpec
 from qlop.cli.setup import self_signed
 from tests.e2e import served
 from tests.e2e.served import service
@@ -75,7 +76,9 @@ def prepared(home: Path) -> Iterator[Runner]:
     certificate.write_text(public)
     key.write_text(private)
     port = served.free_port()
-    with served.serve_site(home, served.spec(served.managed_vm("app", 10010), db)) as site:
+    unmanaged = GuestSpec(vmid=100, node="pve1", config={"name": "old"}, running=True)
+    cluster = served.spec(served.managed_vm("app", 10010), db, unmanaged)
+    with served.serve_site(home, cluster) as site:
         site.confirm_missing()
         site.environment |= {
             "QLOP_GIT_URL": str(clone.origin),

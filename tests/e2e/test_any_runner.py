@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from qlop.cli import remote_daemon
 from qlop.cli.setup import self_signed
 from qlop.daemon.web import queries
 from qlop.daemon.wiring import features
@@ -90,6 +91,24 @@ def test_comment_without_strict_speaks_of_no_check(runner, manifest):
     done = runner.qlop("plan", "--markdown", "--revision", runner.propose({"db.yaml": manifest}))
 
     assert (done.returncode != 3, done.stdout[:3]) == (True, "###"), done
+
+
+def test_removal_is_checked_without_strict_too(runner):
+    commit = runner.propose({"db.yaml": None})
+
+    assert runner.qlop("plan", "--revision", commit, "--fail-on-removal").returncode == 3
+
+
+def test_refused_change_on_main_fails_no_other_request(runner):
+    merged = runner.clone.push({"db.yaml": service("db", pool="nope")})
+    try:
+        assert runner.site.qlop("report", merged).returncode == 3
+        other = runner.propose({"all.yaml": served.PREAMBLE + service("app", memory="768MiB")})
+
+        assert runner.qlop(*CHECK, other).returncode == 2
+        assert runner.qlop(*CHECK, merged).returncode == 3, "nothing to compare with"
+    finally:
+        runner.site.qlop("report", runner.clone.push({**MAIN}))
 
 
 @pytest.mark.parametrize("revision", ["no-such-branch", "--help-me", "a:b"])
@@ -179,22 +198,35 @@ def test_wrong_access_ends_a_wait_at_once_and_says_what_to_do(runner, tmp_path):
         assert token not in done.stderr
 
 
-def test_token_follows_no_redirect(runner):
+@pytest.mark.parametrize(("status", "is_repeated"), [(307, False), (429, True)])
+def test_token_follows_no_redirect_and_a_wait_for_a_turn_ends(
+    runner, monkeypatch, status, is_repeated
+):
     paths = []
 
-    class Redirecting(BaseHTTPRequestHandler):
+    class Elsewhere(BaseHTTPRequestHandler):
         def do_GET(self):
             paths.append(self.path.partition("?")[0])
-            self.send_response(307)
+            self.send_response(status)
             self.send_header("Location", "/elsewhere")
             self.end_headers()
 
-    with HTTPServer(("127.0.0.1", 0), Redirecting) as server:
+    monkeypatch.setattr(remote_daemon, "TURN_S", 3)
+    with HTTPServer(("127.0.0.1", 0), Elsewhere) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()
         done = runner.qlop("status", QLOP_URL=f"http://127.0.0.1:{server.server_port}")
         server.shutdown()
 
-    assert (done.returncode, paths) == (1, ["/time-zone"])
+    assert (done.returncode, {*paths}, len(paths) > 1) == (1, {"/time-zone"}, is_repeated)
+
+
+def test_advice_fits_the_machine(runner):
+    for line, advice, is_remote in (
+        ("guests --sort disk", "add --fresh", False),
+        ("report abcdef", "add --wait", True),
+    ):
+        shown = runner.qlop(*line.split()).stderr, runner.site.qlop(*line.split()).stderr
+        assert [advice in text for text in shown] == [is_remote, not is_remote], shown
 
 
 def test_reading_token_sends_no_manifests_and_gives_no_order(runner):
@@ -274,6 +306,10 @@ def test_no_answer_has_notes_or_secrets(tmp_path):
                     "{.*?}", "db", route.replace("{wanted}", commit).replace("{since}", "1d")
                 )
                 answers[case, route] = runner.request(f"{path}?as=lines&name=db")[1]
+        link = runner.clone.directory / "secret.yaml"
+        (tmp_path / "secret").write_text(f"{served.SECRET}: a")
+        link.symlink_to(tmp_path / "secret")
+        answers["link", "comment"] = runner.qlop(*CHECK, runner.propose({})).stdout
         proposed = runner.propose({"db.yaml": service("db", description=f"{IN_GIT}8")})
         comment = answers["proposed", "comment"] = runner.qlop(*CHECK, proposed).stdout
 
@@ -315,11 +351,23 @@ def test_report_waits_for_the_fetch_and_through_a_restart(tmp_path, monkeypatch)
 
 
 def test_standby_says_that_it_is_one(tmp_path):
+    port = served.free_port()
+    own = {"QLOP_WEB_HTTPS_LISTEN": f"127.0.0.1:{port}", "QLOP_SOCKET": str(tmp_path / "s")}
+    url = f"https://127.0.0.1:{port}"
     with prepared(tmp_path) as runner, runner.daemon():
-        port = served.free_port()
-        own = {"QLOP_WEB_HTTPS_LISTEN": f"127.0.0.1:{port}", "QLOP_SOCKET": str(tmp_path / "s")}
+        complete = runner.clone.git("rev-parse", "main")
+        held = runner.clone.push({"db.yaml": service("db", pool="nope")})
+        assert runner.site.qlop("report", held).returncode == 3
         with served.run_daemon(runner.site, **own) as standby:
             served.wait_until(lambda: "waiting_for" in standby.log(), why=standby.log)
-            for line in ("status", "guests", "plan --revision main", "report abc"):
-                done = runner.qlop(*line.split(), QLOP_URL=f"https://127.0.0.1:{port}")
+            for line in (
+                "status",
+                "guests",
+                "plan --revision main",
+                "report abcdef",
+                f"report {held}",
+            ):
+                done = runner.qlop(*line.split(), QLOP_URL=url)
                 assert (done.returncode, "standby" in done.stderr) == (1, True), (line, done)
+                assert "add --wait" not in done.stderr
+            assert runner.qlop("report", complete, QLOP_URL=url).returncode == 0

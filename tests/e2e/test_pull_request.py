@@ -34,7 +34,7 @@ def test_commit_is_told_from_a_reboot_that_waits(tmp_path: Path) -> None:
 
     def check(*, by_daemon: bool) -> None:
         for name, (_, code, text) in BRANCHES.items():
-            done = plan(name, "--fail-on-removal")
+            done = plan(name)
             own, _, earlier = done.stdout.partition(EARLIER)
             assert (done.returncode, text in own) == (code, True), done.stdout + done.stderr
             assert ("web" in own, "| web | reboot" in earlier) == (False, True), done.stdout
@@ -47,14 +47,22 @@ def test_commit_is_told_from_a_reboot_that_waits(tmp_path: Path) -> None:
             served.wait_until(lambda: "subject-held" in daemon.log(), why=daemon.log)
             served.wait_until(lambda: "needs you" in site.qlop("plan").stdout, why=daemon.log)
             # The reboot of web still awaits its approval.
-            served.wait_until(lambda: plan("removal").returncode == 2, why=daemon.log)
+            served.wait_until(lambda: plan("removal").returncode == 3, why=daemon.log)
             check(by_daemon=True)
         check(by_daemon=False)
 
         clone.git("switch", "--quiet", "main")
+        without_repository = {**site.environment}
+        del without_repository["QLOP_GIT_URL"]
+        check_clone = ("plan", str(clone.directory), "--strict")
+        alone = served.run(without_repository, *check_clone)
+        assert (alone.returncode, "Set QLOP_GIT_URL" in alone.stdout) == (1, True), alone
+        assert served.run(site.environment, *check_clone).returncode == 2
+        assert served.run(without_repository, *check_clone, "--no-fail-on-removal").returncode == 2
+
         clone.push({"late.yaml": service("late")})
         assert plan("backup", "--fail-on-removal").returncode == 2  # A merge keeps the service.
         clone.push({"db.yaml": "kind: ["})
-        unknown = plan("backup", "--fail-on-removal")
+        unknown = plan("backup")
 
     assert (unknown.returncode, "**Removals are unknown:**" in unknown.stdout) == (1, True)

@@ -151,6 +151,18 @@
 # Scripts
 
 - gain: >-
+    `qlop plan --strict` fails only for what the commit adds, so one held guest no longer fails the requests of everybody. It also fails
+    for a removal, and with 1 if it can't find out about removals. A comment whose check fails begins with the reason.
+  step: >-
+    Add `--no-fail-on-removal` where a removal is intended. Without a daemon, set `QLOP_GIT_URL`, so that qlop has a commit to compare
+    with.
+
+- gain: >-
+    `qlop plan` exits with 2 for each commit that changes a key, also if its effect comes later.
+  step: >-
+    Let pipelines pass with the exit codes 0 and 2.
+
+- gain: >-
     `qlop backup`, `restore`, `restart`, `recreate`, `restore-test`, `test-copy` and `rebalance` wait for their result in scripts too, also
     with `--json`. So exit code 0 means that the job is done. Without a daemon, the command does the work itself, and `rebalance` fails.
   step: >-

@@ -113,3 +113,19 @@ def test_unsafe_settings_are_refused(option: str, mode: int, message: str, tmp_p
 
     assert (result.returncode, result.stdout) == (1, "")
     assert message in result.stderr
+
+
+@pytest.mark.parametrize(
+    ("variables", "message"),
+    [
+        ({}, "must contain the token"),
+        ({"QLOP_URL": "http://qlop.example.org"}, "without encryption"),
+        ({"QLOP_CA_FILE": "/dev/null"}, "can't be read as a certificate"),
+    ],
+)
+def test_variables_stand_for_the_options(variables: dict, message: str, tmp_path: Path) -> None:
+    (tmp_path / "token").touch(0o600)
+
+    result = served.run({"QLOP_TOKEN_FILE": str(tmp_path / "token"), **variables}, "mcp")
+
+    assert (result.returncode, message in result.stderr) == (1, True)

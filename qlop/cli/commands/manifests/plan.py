@@ -44,7 +44,7 @@ Strict = Annotated[
     typer.Option(
         "--strict",
         help="Exit with 3 if the commit removes guests, or adds a change that waits until somebody"
-        " corrects something. Without a commit to compare with, judge the whole plan.",
+        " corrects something. Without a commit to compare with, judge all waiting changes.",
     ),
 ]
 FailOnRemoval = Annotated[
@@ -52,7 +52,7 @@ FailOnRemoval = Annotated[
     typer.Option(
         "--fail-on-removal/--no-fail-on-removal",
         help="Exit with 3 if the manifests remove a service or a replica, and with 1 if"
-        " qlop can't find that out. [default: as --strict]",
+        " qlop can't find that out. [default: on, if --strict compares with a commit]",
         show_default=False,
     ),
 ]
@@ -83,15 +83,8 @@ def plan(
     Exit codes: 0 nothing to do, 2 changes, 1 error, 3 refused by --strict or --fail-on-removal.
     """
     revision = revision or short_revision
-    if fail_on_removal is None:
-        fail_on_removal = strict
-    show = partial(
-        daemon_plan.show,
-        as_json=as_json,
-        markdown=markdown,
-        strict=strict,
-        fail_on_removal=fail_on_removal,
-    )
+    show = partial(daemon_plan.show, as_json=as_json, markdown=markdown, strict=strict)
+    checks_removals = strict if fail_on_removal is None else fail_on_removal
     if remote.url is not None:
         find_daemon.refuse_with_url({"DIRECTORY": directory, "--out": out})
         if not revision:
@@ -100,11 +93,14 @@ def plan(
     if not isinstance(daemon, Path):
         reply = daemon_plan.ask(daemon, None, revision, "compare")
         assert reply is not None, "only a local daemon may give no plan"
-        return show(reply)
+        return show(reply, fail_on_removal=checks_removals)
 
-    reply, review = None, ""
+    reply = None
+    review = ""
     if revision or strict or markdown or fail_on_removal:
         review = "compare" if _is_proposal(directory, revision, config, overrides) else "check"
+    if review == "check":  # Without a comparison, a removal may be of an earlier commit.
+        checks_removals = bool(fail_on_removal)
     if out is None and not fresh and daemon.exists():
         follows_git = options.git_url_of(config, overrides) is not None
         tree = None
@@ -124,7 +120,7 @@ def plan(
         reply = _new_plan(options.settings_of(config, overrides), directory, revision, out, review)
     if directory is None and not (revision or as_json):
         plan_source.show(reply, config, overrides)
-    return show(reply)
+    return show(reply, fail_on_removal=checks_removals)
 
 
 def _is_proposal(
