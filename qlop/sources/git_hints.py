@@ -45,7 +45,7 @@ def hint_for(error: GitError, url: str, copy: Path) -> str:
 def is_other_format(error: GitError) -> bool:
     """Return whether the copy has another object format than the server."""
     texts = ("mismatched algorithms", "does not support this repository's object format")
-    return any(text in str(error) for text in texts)
+    return any(text in error.output for text in texts)
 
 
 def _key_scan(url: str) -> str:
