@@ -132,3 +132,29 @@ def test_hung_application_in_a_vm_without_an_agent_is_healed(tmp_path):
         site.do("guest 111 hang-app", wait_s=300)
 
         assert [task.type for task in site.tasks("pbx")] == ["qmreboot"]
+
+
+@pytest.mark.parametrize(
+    ("name", "address"),
+    [
+        pytest.param("erp-app", "10.10.20.104", id="as-reported"),
+        pytest.param("pbx", "10.10.40.111", id="without-an-agent"),
+    ],
+)
+def test_real_address_takes_effect_now(tmp_path, name, address):
+    with adopted(tmp_path, name) as site:
+        state_address(site, name, address)
+
+        shown = site.type("qlop report HEAD --wait 5m")
+
+        assert "Complete at" in shown
+        assert "networks" not in shown
+
+
+def test_address_that_the_guest_contradicts_gets_a_warning(tmp_path):
+    with adopted(tmp_path, "erp-app") as site:
+        state_address(site, "erp-app", "10.10.20.204")
+
+        shown = " ".join(site.type("qlop report HEAD --wait 5m").split())
+
+        assert "The VM reports 10.10.20.104" in shown

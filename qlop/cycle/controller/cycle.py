@@ -36,13 +36,15 @@ from qlop.model import bugs
 from qlop.model.bugs import Hides, contained, judgement
 from qlop.model.desired.state import Desired
 from qlop.model.history.action_nodes import waiting_for_node
+from qlop.model.history.commits import Edit
 from qlop.model.history.observation_lag import as_of_observation
 from qlop.model.history.records import History
-from qlop.model.ids import ActionId, CycleId, NodeName, VmId
+from qlop.model.ids import CycleId, NodeName, VmId
 from qlop.model.observed.state import Observed
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.questions import FIRST, Questions
 from qlop.model.status import seen_boots
+from qlop.model.status.cycle_result import CycleResult
 from qlop.model.status.event import Event
 from qlop.model.status.green_words import unknown_where_unproven
 from qlop.model.status.status import Status
@@ -51,6 +53,8 @@ from qlop.ports import Clock, Ids
 if TYPE_CHECKING:  # Commands that only read start faster without this.
     from qlop.cycle.executor.executor import Executor
     from qlop.reporting.audit_trail.decisions import DecisionTrail
+
+__all__ = ["CycleResult", "CycleRunner", "ObserverPort"]
 
 
 class ObserverPort(Protocol):
@@ -71,23 +75,6 @@ class ObserverPort(Protocol):
 
     def note_named(self, vmids: Collection[VmId]) -> None:
         """Read these guests again, because orders name their owners."""
-
-
-@dataclass(frozen=True, slots=True, kw_only=True, repr=False)
-class CycleResult:
-    """The result of a cycle. ``plan`` and ``inputs`` are None without valid manifests.
-
-    A watcher has ``inputs`` and no ``plan``. The ``repr`` is short, because ``asyncio``
-    may format the result of a task.
-    """
-
-    status: Status
-    plan: Plan | None
-    inputs: PlanInput | None
-    """The data that the plan was made from."""
-    started: tuple[ActionId, ...] = ()
-    noted: bool = False
-    """Whether the cycle wrote something to the journal that may change the next plan."""
 
 
 def _whole_plan(plan: Plan) -> Plan:
@@ -168,6 +155,8 @@ class CycleRunner:
         if executor is not None and self.is_leading():
             self.records.uptime.record(executor, self.history, now)
         earlier = await self._earlier_manifests(active) if executor is not None else None
+        is_recording = executor is not None and self.is_leading()
+        edits = await self.records.new_edits(active, self.history(), is_leading=is_recording)
         # The plan may miss the effect of an action that ends from here on. With this count, the
         # executor notices that, and does not repeat the action.
         finished_before = executor.finished_count if executor is not None else 0
@@ -177,7 +166,8 @@ class CycleRunner:
         if executor is None:
             return CycleResult(status=report, plan=plan, inputs=inputs)
 
-        self._record(executor, active, inputs, plan, report, earlier=earlier)
+        self._record(executor, active, inputs, plan, report, earlier=earlier, edits=edits)
+        report = replace(report, open_commits=tuple(self.history().incomplete_commits.values()))
         progress.begin_changes()
         result = await self._act(executor, inputs, plan, report, finished_before)
         # Actions may have begun, so the cycle has succeeded.
@@ -302,6 +292,7 @@ class CycleRunner:
         report: Status,
         *,
         earlier: Desired | None,
+        edits: tuple[Edit, ...] | None,
     ) -> None:
         """Record which commit is in force, and what the cycle saw."""
         # A standby makes these calls too, to keep its own state current. It writes nothing.
@@ -311,16 +302,8 @@ class CycleRunner:
         )
         if not self.is_leading():
             return
-        before = self._last_success
         commits = commit_records(
-            active,
-            self.history(),
-            inputs,
-            plan,
-            report,
-            earlier=earlier,
-            last_status=before.status if before is not None else None,
-            last_inputs=before.inputs if before is not None else None,
+            active, self.history(), inputs, plan, report, earlier=earlier, edits=edits
         )
         # A boot is recorded first, because it says nothing about the keys of a new commit.
         executor.note((*seen_boots.records(inputs, report.subjects), *commits, *seen))

@@ -10,8 +10,9 @@ from qlop.cycle.controller.features import settle_object
 from qlop.cycle.controller.git import commit_progress
 from qlop.cycle.controller.manifests.active import ActiveManifests
 from qlop.cycle.controller.offline_nodes import OfflineNodeWatch
+from qlop.model.bugs import Part, PartKind, contained
 from qlop.model.desired.state import Desired
-from qlop.model.history.commits import CommitActive
+from qlop.model.history.commits import CommitActive, Edit
 from qlop.model.history.records import CommitRecord, History, Outcome
 from qlop.model.history.uptime import HEARTBEAT_INTERVAL, first_beat, next_beat
 from qlop.model.ids import VmId
@@ -25,6 +26,8 @@ from qlop.rules.lost_answers import FollowTask, Settled, settle
 
 if TYPE_CHECKING:  # Commands that only read start faster without this.
     from qlop.cycle.executor.executor import Executor
+
+_EDITS = Part(PartKind.TASK, "the authors of a change")
 
 
 class Uptime:
@@ -59,6 +62,8 @@ class CycleRecords:
 
     manifests_of: Callable[[str], Awaitable[Desired | None]] | None = None
     """Returns the manifests of an earlier commit."""
+    edits_between: Callable[[str, str, Desired], Awaitable[tuple[Edit, ...] | None]] | None = None
+    """Returns the commits that lie between two commits, with the services that each changes."""
     uptime: Uptime = field(default_factory=Uptime)
     offline_nodes: OfflineNodeWatch = field(default_factory=OfflineNodeWatch)
 
@@ -79,6 +84,19 @@ class CycleRecords:
             return await self.manifests_of(recorded)
         return last_inputs.desired if last_inputs is not None else None
 
+    async def new_edits(
+        self, active: ActiveManifests, history: History, *, is_leading: bool
+    ) -> tuple[Edit, ...] | None:
+        """Return the commits since the one in the journal, None if there is at most one."""
+        if self.edits_between is None or active.commit is None or not is_leading:
+            return None
+        if history.commit in {"", active.commit.id}:
+            return None
+        assert active.desired is not None, "a cycle without manifests records no commit"
+        with contained(_EDITS):
+            return await self.edits_between(history.commit, active.commit.id, active.desired)
+        return ()
+
 
 def commit_records(
     active: ActiveManifests,
@@ -88,25 +106,23 @@ def commit_records(
     report: Status,
     *,
     earlier: Desired | None,
-    last_status: Status | None,
-    last_inputs: PlanInput | None,
+    edits: tuple[Edit, ...] | None,
 ) -> list[CommitRecord]:
     """Return the new records about the commit in force. ``earlier`` are the manifests before it."""
-    last_desired = last_inputs.desired if last_inputs is not None else None
     commits = commit_progress.new_records(
         history=history,
         commit=active.commit,
-        before=last_desired,
+        before=earlier,
         now=inputs.desired,
         status=report,
     )
     return [
         commit_progress.with_changes(
-            one, inputs, plan, before=earlier, last=last_status, status=report
+            replace(record, edits=edits), inputs, plan, before=earlier, status=report
         )
-        if isinstance(one, CommitActive)
-        else one
-        for one in commits
+        if isinstance(record, CommitActive)
+        else record
+        for record in commits
     ]
 
 

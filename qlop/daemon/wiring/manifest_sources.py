@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from qlop.adapters.settings.git import GitSettings
 from qlop.adapters.settings.settings import Settings
 from qlop.cycle.controller.background import Task
+from qlop.cycle.controller.git.authors import edits_between
 from qlop.cycle.controller.manifests import refresh
 from qlop.cycle.controller.manifests.earlier import manifests_of
 from qlop.cycle.controller.manifests.reader_process import COMMAND_DEADLINE_S, ManifestProcess
@@ -104,6 +105,7 @@ def add_git(
         parts.sources.append(Task("pull requests", comments.run, comments.findings, changes=True))
     parts.cycle_runner.statuses.git_findings = parts.sources.findings
     parts.cycle_runner.records.manifests_of = partial(manifests_of, watch.mirror.source)
+    parts.cycle_runner.records.edits_between = partial(edits_between, watch.mirror.source)
     watch.on_commit = partial(parts.triggers.request_read, "new commit")
     watch.on_problem = partial(parts.triggers.request_cycle, "state of git changed")
     if parts.settings.fleet is None:

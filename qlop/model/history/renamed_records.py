@@ -17,7 +17,7 @@ from qlop.model.features.restore_tests import CopyChecked, RestoreTested
 from qlop.model.features.survive import Failover
 from qlop.model.guest.purpose import Purpose, original_service, purpose_of, service_of_copy
 from qlop.model.history.by_hand import Watched
-from qlop.model.history.commits import CommitActive
+from qlop.model.history.commits import CommitActive, CommitDone
 from qlop.model.history.records import (
     GuestsSeen,
     Intended,
@@ -60,6 +60,8 @@ def _renamed(record: JournalRecord, rename: Rename) -> JournalRecord:
             return replace(record, service=rename.new, name=about)
         case CommitActive():
             return _commit(record, rename)
+        case CommitDone(subjects=tuple() as subjects):
+            return replace(record, subjects=tuple(new_guest(rename, name) for name in subjects))
         case GuestsSeen():
             return replace(
                 record,
@@ -117,8 +119,23 @@ def _guest(guest: KnownGuest, rename: Rename) -> KnownGuest:
 def _commit(record: CommitActive, rename: Rename) -> CommitActive:
     services = tuple(dict.fromkeys(new_service(rename, one) for one in record.services))
     unblocked = record.unblocked and tuple(new_service(rename, one) for one in record.unblocked)
+    consequences = record.consequences and tuple(
+        replace(consequence, subject=new_guest(rename, consequence.subject))
+        for consequence in record.consequences
+    )
+    edits = record.edits and tuple(
+        replace(edit, services=tuple(new_service(rename, name) for name in edit.services))
+        for edit in record.edits
+    )
     changes = record.changes and tuple(
         replace(change, guests=tuple(new_guest(rename, one) for one in change.guests))
         for change in record.changes
     )
-    return replace(record, services=services, unblocked=unblocked, changes=changes)
+    return replace(
+        record,
+        services=services,
+        unblocked=unblocked,
+        changes=changes,
+        consequences=consequences,
+        edits=edits,
+    )

@@ -26,6 +26,7 @@ from qlop.model.guest.health import Condition, Health
 from qlop.model.guest.works import Works
 from qlop.model.history.boot_wait import BootWait
 from qlop.model.history.by_hand import Watched
+from qlop.model.history.commits import CommitActive
 from qlop.model.history.deed import Deed
 from qlop.model.history.incident import Incident
 from qlop.model.history.records import Inflight, ObjectIntended
@@ -132,6 +133,11 @@ class SubjectStatus:
         health = self.health
         is_healthy = health.condition is Condition.HEALTHY if health else not self.has_checks
         return self.power is Power.RUNNING and is_healthy
+
+    @property
+    def awaits_health(self) -> bool:
+        """Return whether the guest has been checked, and is not healthy."""
+        return self.health is not None and self.health.condition is not Condition.HEALTHY
 
     @property
     def is_unseen(self) -> bool:
@@ -302,6 +308,8 @@ class Status:
     usage: Usage = field(default_factory=Usage, compare=False, repr=False)
     commit: Commit | None = None
     """The commit with the active manifests, None if they come from a directory."""
+    open_commits: tuple[CommitActive, ...] = field(default=(), compare=False, repr=False)
+    """The commits that are not complete. Only a daemon that acts knows them."""
     refused: Refused | None = field(default=None, repr=False)
     zone: str = "UTC"
     """The time zone of the site."""

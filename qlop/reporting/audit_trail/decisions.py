@@ -11,6 +11,7 @@ from qlop.model.action.traits import nodes_of
 from qlop.model.action.verb import Verb
 from qlop.model.desired.commit import Commit
 from qlop.model.guest.purpose import original_service
+from qlop.model.history.commits import last_commit_of
 from qlop.model.history.records import AnyIntended, Finished, History
 from qlop.model.ids import ActionId, Revision
 from qlop.model.orders import active_orders, orders
@@ -75,9 +76,7 @@ class DecisionTrail:
         history = self._history()
         document = action_document(planned)
         name = planned.service if isinstance(planned, PlannedAction) else None
-        commits = (
-            one.commit for one in history.incomplete_commits.values() if name in one.services
-        )
+        commit = last_commit_of(name, history.incomplete_commits.values()) if name else None
         service = inputs.desired.services.get(name) if name is not None else None
         given: list[Plain] = [
             {"id": one.id, "by": one.by, "text": what_text(one), "reason": one.reason}
@@ -89,7 +88,7 @@ class DecisionTrail:
             "attempt": history.attempts.get(planned.id),
             **{key: document[key] for key in _SHOWN},
             "manifest": str(service.origin) if service is not None else None,
-            "commit": json_value(next(commits, None)),
+            "commit": json_value(commit),
             "orders": given,
         }
 

@@ -10,18 +10,21 @@ from qlop.model.action.verb import Verb
 from qlop.model.addresses.own_addresses import GuestAddress
 from qlop.model.desired.commit import SHORT_ID_LENGTH, Commit
 from qlop.model.guest.impact import Impact
-from qlop.model.history.commits import CommitActive, CommitDone
+from qlop.model.history.commits import CommitActive, CommitDone, Edit
 from qlop.model.history.downtime import interruptions
 from qlop.model.history.folds.boot_keys import boots_after
-from qlop.model.history.records import Intended, JournalRecord, Outcome
-from qlop.model.ids import ActionId, GuestName, NodeName, ServiceName
+from qlop.model.history.records import CommitRecord, Intended, JournalRecord, Outcome
+from qlop.model.ids import ActionId, GuestName, NodeName
 from qlop.model.messages.shared_cause import SharedCause, shared_causes
+from qlop.model.messages.text import names_text
 from qlop.model.outcomes.key_outcome import KeyOutcome, TakesEffect
+from qlop.model.status import consequences
 from qlop.model.status.agent_wait import AgentWait, after_start
 from qlop.model.status.commit_outcomes import outcomes_since, unbooted, ungrown, unwritten
 from qlop.model.status.guest_record import GuestRecord, GuestRecords
 from qlop.model.status.needs import Need, need_of
-from qlop.model.status.status import Status, SubjectStatus
+from qlop.model.status.status import ObjectStatus, Status, SubjectStatus
+from qlop.model.subject import parse_subject
 from qlop.model.text.duration import duration_text
 from qlop.model.text.json_value import Document, json_value
 from qlop.model.text.line import Line, Span, Tone, line, plain, table
@@ -112,6 +115,10 @@ class CommitReport:
     """The nodes that only the manifests have, if the commit is in force and changes no service."""
     unwritten: tuple[str, ...] = ()
     """The guests for which PVE gets a value without an effect only with their next reboot."""
+    objects: tuple[str, ...] = ()
+    """The jobs, rules and files that the commit still waits for, each with the reason."""
+    edits: tuple[Edit, ...] = ()
+    """The commits that came into force with this one, and have changed services."""
 
     @property
     def is_complete(self) -> bool:
@@ -135,13 +142,13 @@ def report(
     starts = [
         index
         for index, record in enumerate(records)
-        if isinstance(record, CommitActive) and record.commit.id.startswith(commit.lower())
+        if isinstance(record, CommitActive) and _includes(record, commit.lower())
     ]
     if not starts:
         return None
     active, later = records[starts[-1]], records[starts[-1] + 1 :]
     assert isinstance(active, CommitActive), "only such records were searched"
-    caused, services, done_at = _caused(active, later)
+    caused, left, done_at = _caused(active, later)
     applied = {
         name: one for name, one in boots_after(active, later).items() if not one.is_replaced
     }
@@ -156,7 +163,13 @@ def report(
         and (entry.intended.action, entry.intended.attempt) in counted
     )
     subjects = status.subjects if status is not None else ()
-    waiting = {} if done_at else {one.name: one for one in subjects if one.service in services}
+    others = consequences.unfinished(left.consequences or (), status) if status is not None else []
+    names = {other.name for other in others}
+    waiting = {
+        guest.name: guest
+        for guest in subjects
+        if guest.service in left.awaited or guest.name in names
+    }
     silent = unbooted(active, status) if status is not None else ()
     problems = {name: _problem(one, is_silent=name in silent) for name, one in waiting.items()}
     present = [*map(GuestRecords(status).of, subjects)] if status is not None else []
@@ -181,7 +194,7 @@ def report(
         commit=active.commit,
         active_at=active.at,
         done_at=done_at,
-        is_replaced=not services and bool(active.awaited) and done_at is None,
+        is_replaced=not left.awaits_work and done_at is None,
         guests=tuple(with_true_addresses(one, outcomes) for one in guests),
         attempts=attempts,
         zone=status.zone if status is not None else "UTC",
@@ -191,7 +204,20 @@ def report(
         awaits_person=bool(unfinished) and unfinished <= for_person,
         unjoined=_unjoined(active, later, status),
         unwritten=tuple(sorted(unwritten(outcomes, status))) if status is not None else (),
+        objects=tuple(_object_text(other) for other in others if isinstance(other, ObjectStatus)),
+        edits=tuple(edit for edit in active.edits or () if edit.services),
     )
+
+
+def _includes(active: CommitActive, digits: str) -> bool:
+    commits = (active.commit, *(edit.commit for edit in active.edits or ()))
+    return any(commit.id.startswith(digits) for commit in commits)
+
+
+def _object_text(waiting: ObjectStatus) -> str:
+    subject, held = parse_subject(waiting.name), held_in(waiting.verdict)
+    title = subject.title if subject is not None else waiting.name
+    return f"qlop waits for {title}: {held.message}" if held else f"qlop changes {title}."
 
 
 def _needs_person(subject: SubjectStatus) -> bool:
@@ -207,7 +233,7 @@ def _unjoined(
     """Return the nodes that a commit may have listed too early. The journal has no list of nodes."""
     if (
         status is None
-        or active.awaited
+        or active.awaits_work
         or any(isinstance(record, CommitActive) for record in later)
     ):
         return ()
@@ -216,20 +242,21 @@ def _unjoined(
 
 def _caused(
     active: CommitActive, later: Sequence[JournalRecord]
-) -> tuple[set[tuple[ActionId, int]], set[ServiceName], datetime | None]:
-    """Return the attempts that the commit caused, its services, and when it was complete.
+) -> tuple[set[tuple[ActionId, int]], CommitActive, datetime | None]:
+    """Return the attempts that the commit caused, what it still waits for, and when it was complete.
 
     Services that a later commit has changed no longer count.
     """
-    services = {*active.awaited}
+    left = active
     caused: set[tuple[ActionId, int]] = set()
     need_reboot: set[GuestName] = set()
     for record in later:
-        if isinstance(record, CommitDone) and record.commit.id == active.commit.id:
-            return caused, services, record.at
-        if isinstance(record, CommitActive):
-            services -= {*record.services}
-        elif isinstance(record, Intended) and record.service in services:
+        if isinstance(record, CommitRecord):
+            left = left.after(record)
+            is_own = record.commit.id == active.commit.id
+            if isinstance(record, CommitDone) and is_own and record.subjects is None:
+                return caused, left, record.at
+        elif isinstance(record, Intended) and _awaits(left, record):
             # An ordered restart takes along the writes that wait for a reboot.
             applies_writes = record.subject in need_reboot and record.verb in _RESTARTING
             if applies_writes or not any(key.is_in(record) for key in _NOT_CAUSED):
@@ -238,7 +265,12 @@ def _caused(
                 need_reboot.remove(record.subject)
             elif record.verb is Verb.CONFIGURE and record.impact >= Impact.REBOOT:
                 need_reboot.add(record.subject)
-    return caused, services, None if active.awaited else active.at
+    return caused, left, None if active.awaits_work else active.at
+
+
+def _awaits(active: CommitActive, intended: Intended) -> bool:
+    subjects = (consequence.subject for consequence in active.consequences or ())
+    return intended.service in active.awaited or intended.subject in subjects
 
 
 def _downtimes(
@@ -334,7 +366,9 @@ def _problem(subject: SubjectStatus, *, is_silent: bool) -> str:
         return f"unhealthy: {subject.health.message}"
     if is_silent:
         return "its guest agent does not answer"
-    return "" if subject.is_ready else "is being changed"
+    if not subject.is_ready:
+        return "is being changed"
+    return "its health checks have not passed yet" if subject.awaits_health else ""
 
 
 def headline(found: CommitReport) -> str:
@@ -359,7 +393,10 @@ def headline(found: CommitReport) -> str:
         return f"Complete {_when(found, max(found.done_at, found.booted_at or found.done_at))}"
     if found.is_replaced:
         return "Replaced by later commits before it was complete."
-    return f"Not complete. In force since {utc_text(found.active_at)}."
+    reasons = found.objects
+    if not reasons and not any(guest.problem for guest in found.guests):
+        reasons = ("qlop checks the result in its next cycle.",)
+    return " ".join((f"Not complete. In force since {utc_text(found.active_at)}.", *reasons))
 
 
 def _when(found: CommitReport, at: datetime) -> str:
@@ -383,12 +420,17 @@ def report_lines(found: CommitReport) -> list[Line]:
         )
         for guest in _rows(found)
     ]
-    lines = [line(commit_text(found.commit)), line(headline(found)), *table(rows, indent="  ")]
+    lines = [line(commit_text(found.commit)), *(line(f"  {text}") for text in _edit_texts(found))]
+    lines += [line(headline(found)), *table(rows, indent="  ")]
     if not rows:
         lines.append(line("No guest was changed."))
     for names, problem in _untold_problems(found):
         lines.append(line(Span("  ! ", Tone.WARN), Span(names, Tone.STRONG), f": {problem}"))
     return [*lines, *outcome_lines(_outcomes_with_problems(found))]
+
+
+def _edit_texts(found: CommitReport) -> list[str]:
+    return [f"{names_text(edit.services)}: {commit_text(edit.commit)}" for edit in found.edits]
 
 
 def _shared_problems(found: CommitReport) -> list[SharedCause[GuestReport]]:

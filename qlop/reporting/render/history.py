@@ -10,6 +10,7 @@ from qlop.features.load_tests.show.report import record_text
 from qlop.features.survive.show.outlook import failover_text
 from qlop.model.action import expect
 from qlop.model.archives.retention import RetentionApproved, RetentionPolicy
+from qlop.model.desired.commit import Commit
 from qlop.model.features.drain import Home
 from qlop.model.features.firewall import AccessProbed
 from qlop.model.features.healing import Recovered, StepDue
@@ -188,10 +189,11 @@ def entries(records: Iterable[JournalRecord], name: str | None = None) -> tuple[
                     )
             case GuestsSeen() | Heartbeat() | RetentionApproved(approval=None):
                 pass  # These record no change.
-            case CommitActive() | CommitDone():
-                if name is None or (
-                    isinstance(record, CommitActive) and ServiceName(name) in record.services
-                ):
+            case CommitActive():
+                for commit in _commits_about(record, name):
+                    found[ActionId(commit.id), position] = replace(record, commit=commit)
+            case CommitDone():
+                if name is None and record.subjects is None:
                     found[ActionId(""), position] = record
             case _:
                 # The hourly probes would hide the changes, so only their own subject shows them.
@@ -201,6 +203,15 @@ def entries(records: Iterable[JournalRecord], name: str | None = None) -> tuple[
     seen = (lost_guests(records, name), _failovers(records, name))
     changed = by_hand.events(records, name)  # Each comes before the action that undoes it.
     return tuple(heapq.merge(changed, found.values(), *seen, key=time_of))
+
+
+def _commits_about(active: CommitActive, name: str | None) -> list[Commit]:
+    """Return the commits of a push that have changed a service. Without a name, return all."""
+    if name is None:
+        return [*(edit.commit for edit in active.edits or () if edit.services), active.commit]
+    if name not in active.services:
+        return []
+    return active.commits_of(ServiceName(name)) or [active.commit]
 
 
 def _next_number(before: Entry | None) -> int:

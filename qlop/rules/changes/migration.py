@@ -4,26 +4,31 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 from datetime import timedelta
+from enum import IntEnum, auto
 
 from qlop.model.action.action import Action, MigrateGuest
 from qlop.model.action.action_id import action_id
+from qlop.model.action.verb import Verb
 from qlop.model.desired.change_policy import PLACEMENT, ChangeMode, rank, strictest
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.device import is_cloud_init_drive, is_local_path, template_of
 from qlop.model.guest.guest import Disk, GuestKind, MigrationMode, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.node_device import owner_of
-from qlop.model.ids import GuestName, NodeName, StorageId
+from qlop.model.hold_table import TEMPORARY_HOLDS
+from qlop.model.ids import GuestName, NodeName, ServiceName, StorageId
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
 from qlop.model.plan import newer_data
 from qlop.model.plan.edit_around import WayToKeep
 from qlop.model.plan.plan import Precondition, ProposedAction
+from qlop.model.reading import Known
 from qlop.model.verdict import Held, Hold
 from qlop.rules.around import surroundings
 from qlop.rules.around.surroundings import Part
 from qlop.rules.builder import backoff
 from qlop.rules.builder.capacity import Capacity, promised_bytes, storage_on
 from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.builder.plan_facts import PlanFacts, once_per_plan
 from qlop.rules.builder.proposal import Proposal, in_sequence, on_guest
 from qlop.rules.changes import (
     ha_move,
@@ -54,7 +59,7 @@ def plan_migration(
     be kept apart. Preferred nodes and spreading only count for new guests.
     """
     observed, capacity = builder.inputs.observed, builder.capacity
-    reason = _reason(want, guest, capacity)
+    reason = _reason(builder, want, guest)
     if not reason:
         surroundings.remember(builder, guest.vmid, Part.NODE, guest.node)
         return Proposal()
@@ -71,6 +76,9 @@ def plan_migration(
     if not proposal.steps:
         return proposal
     if held := attempt_hold(builder, guest, step, target):
+        return Proposal(held=held)
+    # As a step, a move that pauses after a failure would also hold the reboot behind it.
+    if held := builder.backoff_hold(action_id(step.action)):
         return Proposal(held=held)
     capacity.move_guest_away(guest.node, want.service)
     capacity.add_guest(target, want.service, promised_bytes(guest, want))
@@ -127,14 +135,78 @@ def _way_to_stay(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest)
     return WayToKeep(keys={"placement.nodes": tuple(nodes)})
 
 
-def _reason(want: DesiredGuest, guest: ObservedGuest, capacity: Capacity) -> str:
+def _reason(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> str:
     if not choose_node.is_allowed(want, guest.node):
         allowed = ", ".join(sorted(want.placement.allowed or ()))
         return f"the guest is on {guest.node}, which is not an allowed node ({allowed})"
-    clashing = choose_node.conflicts(want, guest.node, capacity)
-    if clashing and min(clashing) < want.service:  # Only one of two services moves.
-        return f"the guest is on {guest.node} together with {', '.join(clashing)} (apartFrom)"
+    clashing = choose_node.conflicts(want, guest.node, builder.capacity)
+    if not clashing:
+        return ""
+    # Only one of two services moves. With equal burdens, it is the one with the later name.
+    own = _burden_of_service(builder, want.service, guest.node)
+    for other in map(ServiceName, clashing):
+        if (own, other) < (_burden_of_service(builder, other, guest.node), want.service):
+            return f"the guest is on {guest.node} together with {', '.join(clashing)} (apartFrom)"
     return ""
+
+
+class _Burden(IntEnum):
+    """What it costs to move a guest away from its node, the least first."""
+
+    LEAVES_ANYWAY = auto()
+    OFFLINE = auto()
+    LIVE = auto()
+    RESTART = auto()
+    IMPOSSIBLE = auto()
+
+
+@once_per_plan
+def _burdens(_: PlanFacts) -> dict[tuple[ServiceName, NodeName], _Burden]:
+    """Return the answers so far. The free memory shrinks during a plan, and both sides must agree."""
+    return {}
+
+
+def _burden_of_service(builder: PlanBuilder, service: ServiceName, node: NodeName) -> _Burden:
+    """Return the highest burden of the guests that a service has on a node."""
+    known = _burdens(builder)
+    if (service, node) not in known:
+        burdens = [
+            _burden(builder, builder.wanted.get(replica), guest)
+            for replica, guest in builder.ownership.owned.items()
+            if replica[0] == service and guest.node == node
+        ]
+        known[service, node] = max(burdens, default=_Burden.IMPOSSIBLE)
+    return known[service, node]
+
+
+def _burden(builder: PlanBuilder, want: DesiredGuest | None, guest: ObservedGuest) -> _Burden:
+    """Return what a move costs. A state that soon passes, such as a reboot or a lock, has no say."""
+    if want is None:
+        return _Burden.IMPOSSIBLE
+    running = builder.in_flight.get(want.replica)
+    is_moving = running is not None and running.intended.verb is Verb.MIGRATE
+    if is_moving or guest.lock == "migrate":
+        return _Burden.LEAVES_ANYWAY
+    if _has_to_stay(builder, want, guest):
+        return _Burden.IMPOSSIBLE
+    if not choose_node.is_allowed(want, guest.node):
+        return _Burden.LEAVES_ANYWAY
+    if guest.power is want.power is Power.STOPPED:
+        return _Burden.OFFLINE
+    return _Burden.LIVE if guest.kind is GuestKind.VM else _Burden.RESTART
+
+
+def _has_to_stay(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> bool:
+    """Return whether it is known that qlop can't move a guest, or may not."""
+    is_forbidden = want.change_policy.of_field(PLACEMENT) in {ChangeMode.WARN, ChangeMode.IGNORE}
+    if is_forbidden or guest.power is Power.SUSPENDED:
+        return True
+    if not isinstance(guest.config, Known):
+        return False
+    result = why_not_movable(builder, want, guest, "") or _choose(
+        builder, want, guest, guest.config.value
+    )
+    return isinstance(result, Held) and result.reason not in TEMPORARY_HOLDS
 
 
 def why_not_movable(

@@ -4,6 +4,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from qlop.model.action.action import Creation, MarkForReplacement, RebootGuest, StartGuest
+from qlop.model.addresses.own_addresses import Source, own_addresses
 from qlop.model.desired.change_policy import PLACEMENT, POWER, REPLACE, ChangeMode
 from qlop.model.desired.source_name import is_same_source, source_name
 from qlop.model.desired.state import (
@@ -403,7 +404,7 @@ def _other(one: GuestInPlan, field: str, *, is_removed: bool) -> ChangedKey:
     """Return a value that is no option of an existing guest."""
     want, guest = one.want, one.guest
     if field.startswith(keys.STATED):
-        return _changed(one, field, ARRIVES if is_removed else inside.NO_CLOUD_INIT)
+        return _changed(one, field, ARRIVES if is_removed else _of_stated(one, field))
     if not is_removed and (found := inside.never(want, one.have, field)):
         return _changed(one, field, found)
     if field in {keys.SSH_KEYS, keys.PASSWORD}:
@@ -428,6 +429,27 @@ def _other(one: GuestInPlan, field: str, *, is_removed: bool) -> ChangedKey:
     if differs and _is_only_reported(one, field) and field in {POWER, PLACEMENT}:
         return _changed(one, field, _ONLY_REPORTED)
     return _changed(one, field, ARRIVES, is_open=differs)
+
+
+def _of_stated(one: GuestInPlan, field: str) -> Reach:
+    """Return the effect of an address that qlop uses, and does not write to the VM."""
+    slot, _, part = field.replace(keys.STATED, "net").partition(".")
+    if one.guest is None or one.guest.power is not Power.RUNNING or part not in {"ip", "ip6"}:
+        return ARRIVES
+    report = one.inputs.observed.usage.addresses.get(one.guest.vmid)
+    addresses = [
+        entry
+        for entry in own_addresses(one.guest, one.want, report, one.inputs.now)
+        if entry.card == slot and (":" in entry.address) == (part == "ip6")
+    ]
+    if all(entry.is_current for entry in addresses if entry.source is Source.MANIFEST):
+        return ARRIVES
+    reported = ", ".join(entry.address for entry in addresses if entry.is_current)
+    return Reach(
+        TakesEffect.NOW,
+        f"The VM reports {reported}, but checks and firewall rules now use the stated address.",
+        "Correct the address in the manifest, or change it inside the VM.",
+    )
 
 
 def _drive(one: GuestInPlan, field: str) -> ChangedKey:

@@ -57,6 +57,7 @@ STAYS = {
         "the name in PVE, which a rename of the service does not change",
     ),
     "CommitActive.commit.subject": "the text of a commit",
+    "CommitActive.edits.commit.subject": "the text of a commit",
     "CommitDone.commit.subject": "the text of a commit",
     "ObjectIntended.subject": "the job or group has the old name in PVE, until it is removed",
 }
@@ -131,6 +132,7 @@ def test_every_stored_name_follows_a_rename_or_has_a_reason() -> None:
     assert len({*places(history_of(records))}) > 10
     assert {*places(history_of(renamed))} <= {
         "History.incomplete_commits.commit.subject",
+        "History.incomplete_commits.edits.commit.subject",
         "History.objects_in_flight",
         "History.objects_in_flight.intended.subject",
     }

@@ -7,12 +7,15 @@ from qlop.model.action import expect
 from qlop.model.action.verb import Verb
 from qlop.model.addresses.own_addresses import GuestAddress, Source
 from qlop.model.desired.commit import Commit
+from qlop.model.guest.health import Condition, Health
 from qlop.model.guest.impact import Impact
-from qlop.model.history.commits import CommitActive, CommitDone
+from qlop.model.history.commits import CommitActive, CommitDone, Consequence
 from qlop.model.history.records import Finished, Intended, JournalRecord, Outcome
 from qlop.model.ids import GuestName, ServiceName
 from qlop.model.outcomes.key_outcome import KeyOutcome, TakesEffect
+from qlop.model.status.status import SubjectStatus
 from qlop.model.text import line
+from qlop.model.verdict import Converged
 from qlop.reporting.render import commit_report
 from qlop.reporting.render.commit_report import (
     CommitReport,
@@ -149,3 +152,28 @@ def test_address_without_effect_is_not_given_as_that_of_the_guest() -> None:
 
     assert commit_report.with_true_addresses(copy, [unused]).addresses == ()
     assert commit_report.with_true_addresses(copy, []) == copy
+
+
+def test_report_always_says_why_a_commit_is_not_complete() -> None:
+    ready = replace(worlds.subject(worlds.WEB, 101, Converged()), service=SIMRS)
+    unknown = Health(condition=Condition.UNKNOWN, since=worlds.NOW, message="port 80")
+
+    def text(guest: SubjectStatus) -> str:
+        status = replace(worlds.STATUS, subjects=(guest,))
+        found = report([active(0, FIRST, SIMRS)], FIRST.id, status)
+        assert found is not None
+        return line.plain(report_lines(found))
+
+    assert "qlop checks the result in its next cycle" in text(ready)
+    assert "its health checks have not passed yet" in text(replace(ready, health=unknown))
+    assert "next cycle" not in text(replace(ready, health=unknown))
+
+
+def test_work_on_a_finished_consequence_belongs_to_no_commit() -> None:
+    first = replace(active(0, FIRST, DB), consequences=(Consequence(subject=REBOOT.subject),))
+    finished_part = CommitDone(at=at(1), commit=FIRST, subjects=(REBOOT.subject,))
+
+    assert len(of(first, REBOOT).attempts) == 1
+    assert of(first, finished_part, REBOOT).attempts == ()
+    assert of(first, finished_part).done_at is None
+    assert of(first, CommitDone(at=at(1), commit=SECOND)).done_at is None

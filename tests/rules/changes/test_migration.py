@@ -4,18 +4,23 @@ from dataclasses import replace
 
 import pytest
 
+from qlop.cycle.planner import planner
 from qlop.model.action.action import MigrateGuest
+from qlop.model.action.verb import Verb
 from qlop.model.desired.change_policy import ChangePolicy
 from qlop.model.desired.state import DesiredGuest, Placement
 from qlop.model.guest.guest import Disk, GuestKind, MigrationMode, Power
 from qlop.model.guest.impact import Impact
+from qlop.model.history.records import History, Inflight
 from qlop.model.ids import GuestName, NodeName, ServiceName, StorageId
 from qlop.model.observed.node import ObservedNode, ObservedStorage
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan.plan import Plan
 from qlop.model.reading import Unknown
 from qlop.model.units import GIB
 from qlop.model.verdict import Hold
 from tests import builders as b
+from tests.adapters.journal.records import intended
 from tests.cycle.planner import planning
 
 CT = GuestKind.CONTAINER
@@ -188,6 +193,62 @@ def test_one_of_two_services_that_must_be_apart_is_migrated(web: Placement, db: 
 
     assert planning.actions(plan) == (migrate_action(MigrationMode.ONLINE, target=b.PVE2),)
     assert plan.on_guests[0].reason == "the guest is on pve1 together with db (apartFrom)"
+
+
+STOPPED = Power.STOPPED
+
+
+@pytest.mark.parametrize(
+    ("wanted", "present", "expected"),
+    [
+        pytest.param({}, {}, ["web"], id="later-name"),
+        pytest.param({"power": STOPPED}, {"power": STOPPED}, ["db"], id="stopped"),
+        pytest.param({}, {"power": STOPPED}, ["web"], id="only-off-for-a-moment"),
+        pytest.param({"power": STOPPED}, {}, ["web"], id="not-stopped-yet"),
+        pytest.param({}, {"lock": "backup"}, ["web"], id="in-a-backup"),
+        pytest.param({}, {"lock": "migrate"}, [], id="is-moving"),
+        pytest.param({"placement": NOT_ON_PVE1}, {"lock": "backup"}, [], id="has-to-leave"),
+    ],
+)
+def test_state_of_the_other_guest_decides_who_moves(wanted, present, expected) -> None:
+    want = b.desired(b.desired_guest(placement=APART_FROM_DB), b.desired_guest("db", **wanted))
+
+    plan = planning.plan_of(want, b.observed(b.guest(), replace(db_here(), **present)))
+
+    assert moved(plan) == expected
+
+
+@pytest.mark.parametrize(
+    ("present", "expected"),
+    [
+        pytest.param({"power": Power.SUSPENDED}, ["db"], id="hibernated"),
+        pytest.param({"ha_state": "started"}, ["db"], id="placed-by-ha"),
+        pytest.param({"power": Power.UNKNOWN}, [], id="unknown-for-a-moment"),
+        pytest.param({"lock": "backup"}, [], id="in-a-backup"),
+    ],
+)
+def test_other_guest_moves_only_for_a_lasting_obstacle(present, expected) -> None:
+    want = b.desired(b.desired_guest(placement=APART_FROM_DB), b.desired_guest("db"))
+
+    plan = planning.plan_of(want, b.observed(replace(b.guest(), **present), db_here()))
+
+    assert moved(plan) == expected
+
+
+@pytest.mark.parametrize(("verb", "expected"), [(Verb.MIGRATE, []), (Verb.REBOOT, ["web"])])
+def test_running_move_of_the_other_guest_is_enough(verb: Verb, expected: list[str]) -> None:
+    want = b.desired(b.desired_guest(placement=APART_FROM_DB), b.desired_guest("db"))
+    running = replace(intended(0, verb), subject="db", service=DB, index=1, vmid=10001)
+    history = History(inflight={GuestName("db"): Inflight(intended=running)})
+
+    plan = planner.plan(b.plan_input(want, b.observed(b.guest(), db_here()), history))
+
+    assert moved(plan) == expected
+
+
+def moved(plan: Plan) -> list[str]:
+    actions = (planned.action for planned in plan.on_guests)
+    return [action.subject for action in actions if isinstance(action, MigrateGuest)]
 
 
 def test_guest_is_migrated_to_a_node_without_the_other_service() -> None:

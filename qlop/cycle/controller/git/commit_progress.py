@@ -1,25 +1,26 @@
 """Decide when a commit begins, and when its changes are complete."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
+from qlop.cycle.controller.git import caused_work
 from qlop.model.bugs import Part, PartKind, contained
 from qlop.model.desired import pruning
 from qlop.model.desired.commit import Commit
 from qlop.model.desired.state import Desired
 from qlop.model.guest.guest import Power
-from qlop.model.guest.health import Condition
-from qlop.model.history.commits import CommitActive, CommitDone
+from qlop.model.history.commits import CommitActive, CommitDone, Consequence
 from qlop.model.history.records import CommitRecord, History
 from qlop.model.ids import ServiceName
-from qlop.model.outcomes.changed_key import ChangedKey
+from qlop.model.messages.finding import Origin
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.status.commit_outcomes import unbooted, ungrown
-from qlop.model.status.needs import Need, need_of
+from qlop.model.status.consequences import unfinished
 from qlop.model.status.status import Status, SubjectStatus
-from qlop.model.verdict import KEEPING, Held, held_in
+from qlop.model.verdict import KEEPING, Held
 from qlop.rules.outcomes import all_guests
 
+_CONSEQUENCES = Part(PartKind.TASK, "the consequences of a commit")
 _CHANGED_KEYS = Part(PartKind.TASK, "the changed keys of a commit")
 """They only describe a commit, so it takes effect without them too."""
 
@@ -46,6 +47,13 @@ def new_records(
         for active in history.incomplete_commits.values():
             if is_complete(active, status):
                 yield CommitDone(at=status.at, commit=active.commit)
+            elif subjects := _finished(active.consequences or (), status):
+                yield CommitDone(at=status.at, commit=active.commit, subjects=subjects)
+
+
+def _finished(consequences: Sequence[Consequence], status: Status) -> tuple[str, ...]:
+    left = {subject.name for subject in unfinished(consequences, status)}
+    return tuple(each.subject for each in consequences if each.subject not in left)
 
 
 def with_changes(
@@ -54,38 +62,16 @@ def with_changes(
     plan: Plan,
     *,
     before: Desired | None,
-    last: Status | None,
     status: Status,
 ) -> CommitActive:
-    """Return a new commit with its changed keys. ``last`` is the status of the cycle before."""
-    unblocked = _unblocked(last, status) - {*active.services}
-    active = replace(active, unblocked=tuple(sorted(unblocked)) or None)
+    """Return a new commit with its changed keys, and with the work that it causes elsewhere."""
+    if before is not None and all_guests.differ(before, inputs.desired):
+        with contained(_CONSEQUENCES):
+            caused = caused_work.consequences(inputs, before, status, active.services)
+            active = replace(active, consequences=tuple(caused) or None)
     with contained(_CHANGED_KEYS):
-        changes: list[ChangedKey] = [*all_guests.changed_keys(inputs, plan, before)]
-        guests = inputs.desired.guests.values()
-        changes += (all_guests.as_a_whole(want) for want in guests if want.service in unblocked)
-        return replace(active, changes=tuple(changes))
+        return replace(active, changes=all_guests.changed_keys(inputs, plan, before))
     return active
-
-
-def _unblocked(last: Status | None, status: Status) -> set[ServiceName]:
-    """Return the services with a guest that needed a person, and that qlop now works on.
-
-    A commit may only allow more memory, or correct a Template. Its purpose is then this guest.
-    """
-    if last is None:
-        return set()
-    blocked = {one.name for one in last.subjects if _need(one) is Need.PERSON}
-    return {
-        one.service
-        for one in status.subjects
-        if one.name in blocked and _need(one) is Need.WAITS and not is_settled(one)
-    }
-
-
-def _need(subject: SubjectStatus) -> Need:
-    held = held_in(subject.verdict)
-    return Need.WAITS if held is None else need_of(held)
 
 
 def _without_waiting(
@@ -119,8 +105,10 @@ def _newly_pruned(before: Desired | None, now: Desired, status: Status) -> list[
 
 
 def is_complete(active: CommitActive, status: Status) -> bool:
-    """Return whether all guests of the changed services match their manifests and work."""
+    """Return whether all guests of the changed services match and work, and nothing else is left."""
     if not all(map(is_settled, guests_of(active, status))):
+        return False
+    if unfinished(active.consequences or (), status):
         return False
     return not unbooted(active, status) and not ungrown(active, status)
 
@@ -139,10 +127,13 @@ def is_settled(subject: SubjectStatus) -> bool:
         return subject.power is Power.STOPPED or subject.verdict.reason in KEEPING
     if subject.orphan:
         return subject.is_ready
-    is_working = subject.health is None or subject.health.condition is Condition.HEALTHY
-    return subject.is_ready and is_working
+    return subject.is_ready and not subject.awaits_health
 
 
 def _content(desired: Desired, name: ServiceName) -> object:
+    """Return a service without its place, which each new line before it changes."""
     service = desired.services.get(name)
-    return service and (service, [desired.guests[guest] for guest in service.guests])
+    if service is None:
+        return None
+    parts = (service, *(desired.guests[guest] for guest in service.guests))
+    return [replace(part, origin=Origin(file="")) for part in parts]

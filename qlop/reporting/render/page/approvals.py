@@ -7,27 +7,21 @@ from functools import partial
 from zoneinfo import ZoneInfo
 
 from qlop.model.action.action import (
-    MigrateGuest,
     RebootGuest,
     ResumeGuest,
     ShutdownGuest,
     StartGuest,
-    UpdatePackages,
 )
 from qlop.model.action.action_id import approval_key
-from qlop.model.action.traits import Aim, traits_of
-from qlop.model.desired.commit import Commit
-from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.wording import NONE
-from qlop.model.ids import ServiceName
 from qlop.model.messages.labels import Labels
 from qlop.model.messages.remedy import Remedy, command
 from qlop.model.messages.shared_cause import SharedCause, shared_causes
 from qlop.model.orders.orders import Approve, Order, approval_id, kind_of
 from qlop.model.plan import reach
 from qlop.model.plan.change_text import of_step
-from qlop.model.plan.plan import PlanInput, Planned, PlannedAction
+from qlop.model.plan.plan import Planned, PlannedAction
 from qlop.model.status.status import Status
 from qlop.reporting.descriptions.action import action_text
 from qlop.reporting.descriptions.order import labelled_text, with_end
@@ -37,6 +31,7 @@ from qlop.reporting.descriptions.request import (
     other_applied,
     undoes_change_by_hand,
 )
+from qlop.reporting.descriptions.request_commit import commit_behind
 from qlop.reporting.render.plan import approval_document, asked_about
 from qlop.reporting.render.status.situation import Fields, Situation
 
@@ -73,7 +68,7 @@ def approval_rows(situation: Situation, waiting: Sequence[Planned]) -> Fields:
 
 def approval_row(situation: Situation, planned: Planned) -> Fields:
     """Return an action that waits for approval."""
-    return _approval(planned, situation.inputs, situation.labels)
+    return _approval(planned, situation.status, situation.labels)
 
 
 def equal_requests(situation: Situation, waiting: Sequence[Planned]) -> list[SharedCause[Planned]]:
@@ -82,7 +77,7 @@ def equal_requests(situation: Situation, waiting: Sequence[Planned]) -> list[Sha
     def kind(planned: Planned) -> Hashable:
         if planned.impact is Impact.DATA_LOSS or undoes_change_by_hand(planned):
             return planned.id
-        commit = _commit(planned, situation.inputs) if situation.inputs is not None else None
+        commit = commit_behind(planned, situation.status)
         return planned.impact, commit and commit.id, tuple(_changes(planned))
 
     def texts(planned: Planned) -> tuple[str, ...]:
@@ -124,9 +119,9 @@ def values_text(old: str, new: str) -> str:
     return f"{old} → {new or NONE}".lstrip()
 
 
-def _approval(planned: Planned, inputs: PlanInput | None, labels: Labels) -> Fields:
+def _approval(planned: Planned, status: Status, labels: Labels) -> Fields:
     is_by_hand = undoes_change_by_hand(planned)
-    commit = _commit(planned, inputs) if inputs is not None and not is_by_hand else None
+    commit = commit_behind(planned, status)
     return {
         **approval_document(planned),
         "impact": IMPACT_WORDS[planned.impact],
@@ -158,29 +153,6 @@ def _is_pending(planned: Planned) -> bool:
     """Return whether PVE has a value of a reboot already. The others are among its changes."""
     applies = planned.action.applies if isinstance(planned.action, RebootGuest) else ()
     return not {one.partition("=")[0] for one in applies} <= {one.field for one in planned.changes}
-
-
-def _commit(planned: Planned, inputs: PlanInput) -> Commit | None:
-    """Return the unfinished commit of the service, unless the action has another cause."""
-    if isinstance(planned, PlannedAction) and not _follows_manifest(planned, inputs):
-        return None
-    name = planned.service if isinstance(planned, PlannedAction) else planned.action.about.name
-    active = inputs.history.incomplete_commits.values()
-    return next((one.commit for one in active if ServiceName(name) in one.services), None)
-
-
-def _follows_manifest(planned: PlannedAction, inputs: PlanInput) -> bool:
-    """Return False for drains, rebalancing, healing, backups and updates of packages."""
-    action = planned.action
-    want = inputs.desired.guests.get(action.subject)
-    if isinstance(action, MigrateGuest):
-        allowed = want.placement.allowed if want is not None else None
-        return allowed is not None and action.node not in allowed
-    if isinstance(action, ShutdownGuest):
-        return want is None or want.power is not Power.RUNNING
-    if isinstance(action, RebootGuest):
-        return any(not one.startswith("update=") for one in action.applies)
-    return traits_of(action).aim is Aim.MANIFEST and not isinstance(action, UpdatePackages)
 
 
 # Describe the orders in force for the page.

@@ -2,6 +2,7 @@
 
 from qlop.model.desired.commit import Commit, Refused
 from qlop.model.messages.finding import Finding
+from qlop.model.messages.text import names_text
 from qlop.model.outcomes.key_outcome import OutcomeGroup, grouped
 from qlop.model.status.status import Status
 from qlop.reporting.render import commit_report
@@ -51,6 +52,10 @@ def report_row(found: CommitReport) -> Fields:
     outcomes = warnings_in(found.outcomes) if found.is_replaced else found.outcomes
     return {
         "commit": _commit(found.commit),
+        "edits": [
+            {"commit": _commit(edit.commit), "services": names_text(edit.services)}
+            for edit in found.edits
+        ],
         "summary": commit_report.headline(found),
         "outcomes": first_rows(grouped(outcomes), _outcome, ROWS_SHOWN),
         "guests": first_rows(noted, _guest, ROWS_SHOWN),

@@ -13,6 +13,7 @@ from qlop.model.ids import NodeName, VmId
 from qlop.model.messages.text import sentence
 from qlop.model.observed.unmanaged import Unmanaged
 from qlop.model.orders.orders import Accept
+from qlop.model.plan.plan import Planned
 from qlop.model.status.checked import boot_proof, checked_guests
 from qlop.model.status.commit_outcomes import awaiting_boot
 from qlop.model.status.down import outages
@@ -26,12 +27,13 @@ from qlop.model.status.status import ObjectStatus, Status, SubjectStatus
 from qlop.model.text.duration import age_text
 from qlop.model.text.json_value import Document, Plain, json_value
 from qlop.model.text.labelled import labelled
-from qlop.model.text.line import Line, Span, Tone, in_zone, line
+from qlop.model.text.line import Line, Span, Tone, in_zone, line, plain
 from qlop.model.text.wrap import narrow_table, wrapped
 from qlop.model.times.local_time import local_text
 from qlop.model.units import counted
 from qlop.model.verdict import SubjectVerdict, is_old_name
 from qlop.reporting.descriptions.order import order_document, order_lines, order_text, with_end
+from qlop.reporting.descriptions.request_commit import commit_behind
 from qlop.reporting.problems.accepted import problem_document
 from qlop.reporting.problems.find import of_guests_in_lost_networks
 from qlop.reporting.render import status_tables as tables
@@ -298,9 +300,7 @@ def status_document(status: Status, parts: ShownParts | None = None) -> Document
         "gaps": [*status.gaps],
         **listed("orders", lambda: [order_document(order) for order in status.orders]),
         **listed("planned_orders", lambda: [*map(order_document, status.planned_orders)]),
-        **listed(
-            "asks", lambda: [approval_document(planned) for planned in status.awaiting_approval]
-        ),
+        **listed("asks", lambda: [_ask(planned, status) for planned in status.awaiting_approval]),
         **listed("offers", lambda: [approval_document(planned) for planned in status.offers]),
         "node_failures": json_value(status.node_failures),
         "risks": json_value(status.risks),
@@ -362,3 +362,12 @@ def _inflight_document(subject: SubjectStatus | ObjectStatus) -> Document | None
         "upid": action.upid,
         "ambiguous": action.ambiguous,
     }
+
+
+def _ask(planned: Planned, status: Status) -> Document:
+    """Return a request for an approval. Its text ends with the last commit for its service."""
+    document = approval_document(planned)
+    if commit := commit_behind(planned, status):
+        assert isinstance(document["text"], list), "it is a list of lines"
+        document["text"] += plain([line(f"  from {commit_text(commit)}")]).splitlines()
+    return document

@@ -8,7 +8,6 @@ from qlop.cycle.controller.git.commit_progress import (
     changed_services,
     is_complete,
     new_records,
-    with_changes,
 )
 from qlop.model.desired.site_policy import Prune, Pruning
 from qlop.model.desired.state import Desired
@@ -16,7 +15,7 @@ from qlop.model.guest.health import Condition, Health
 from qlop.model.history.commits import CommitActive, CommitDone
 from qlop.model.history.folds.fold import fold
 from qlop.model.ids import ServiceName
-from qlop.model.status.status import Status, SubjectStatus
+from qlop.model.status.status import SubjectStatus
 from qlop.model.verdict import Act, Converged, Held, Hold
 from tests.reporting.render import worlds
 
@@ -121,25 +120,3 @@ def test_only_a_persons_commit_takes_over_a_waiting_change(*, is_by_qlop: bool) 
 
     assert (waiting in record.services) is not is_by_qlop
     assert record.follows == COMMIT.id
-
-
-@pytest.mark.parametrize(("before", "waits"), [(Hold.NO_TEMPLATE, True), (Hold.DEPENDENCY, False)])
-def test_commit_waits_for_the_guest_that_it_has_unblocked(before: Hold, *, waits: bool) -> None:
-    def status(reason: Hold) -> Status:
-        guest = replace(READY, service=WEB, verdict=Held(reason=reason, message="No template."))
-        return replace(worlds.STATUS, subjects=(guest,), stalled="")
-
-    of_cluster = replace(ACTIVE, commit=replace(COMMIT, id="b" * 40), services=())
-    source, building = worlds.INPUT, status(Hold.DEPENDENCY)
-
-    record = with_changes(
-        of_cluster,
-        source,
-        worlds.PLAN,
-        before=source.desired,
-        last=status(before),
-        status=building,
-    )
-
-    assert is_complete(record, building) is not waits
-    assert COMMIT.id in fold([ACTIVE, record]).incomplete_commits

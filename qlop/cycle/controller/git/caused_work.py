@@ -1,0 +1,53 @@
+"""Find the work that a commit causes outside the guests that it edits.
+
+qlop plans the same cluster with the manifests before and after the commit. So a backup, a drain or a
+change by hand is in both plans, and no rule has to say which guests it reaches.
+"""
+
+from collections.abc import Collection, Iterator
+from dataclasses import replace
+
+from qlop.cycle.planner import planner
+from qlop.model.desired.state import Desired
+from qlop.model.history.commits import Consequence
+from qlop.model.ids import ServiceName
+from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.status.consequences import UNHEALTHY, work_left
+from qlop.model.status.status import Status
+from qlop.model.verdict import Act, Held, Verdict
+
+
+def consequences(
+    inputs: PlanInput, before: Desired, status: Status, edited: Collection[ServiceName]
+) -> Iterator[Consequence]:
+    """Yield the guests and objects with work that they would not have with ``before``."""
+    idle = _when_idle(inputs)
+    old, new = planner.what_if(replace(idle, desired=before)), planner.what_if(idle)
+    old_verdicts, new_verdicts = _verdicts(old), _verdicts(new)
+    earlier = work_left(old_verdicts, old.awaiting_approval)
+    awaited = {guest.name for guest in status.subjects if guest.service in edited}
+    unhealthy = {guest.name for guest in status.subjects if guest.awaits_health}
+    for subject, work in sorted(work_left(new_verdicts, new.awaiting_approval).items()):
+        was_due = isinstance(old_verdicts.get(subject), Act)
+        is_only_delayed = was_due and isinstance(new_verdicts.get(subject), Held)
+        if subject in awaited or is_only_delayed or work <= earlier[subject]:
+            continue
+        if subject in unhealthy:
+            earlier[subject].add(UNHEALTHY)
+        yield Consequence(subject=subject, earlier=tuple(sorted(earlier[subject])))
+
+
+def _when_idle(inputs: PlanInput) -> PlanInput:
+    """Return the input without running tasks. The plan of a busy guest only says that it is busy."""
+    observed = inputs.observed
+    guests = {vmid: replace(guest, lock="") for vmid, guest in observed.guests.items()}
+    ended = tuple(task for task in observed.tasks if task.exit_status)
+    return replace(
+        inputs,
+        observed=replace(observed, guests=guests, tasks=ended),
+        history=replace(inputs.history, inflight={}, objects_in_flight={}),
+    )
+
+
+def _verdicts(plan: Plan) -> dict[str, Verdict]:
+    return {str(entry.subject): entry.verdict for entry in plan.all_verdicts}
