@@ -215,7 +215,8 @@ def _includes(active: CommitActive, digits: str) -> bool:
 
 
 def _object_text(waiting: ObjectStatus) -> str:
-    subject, held = parse_subject(waiting.name), held_in(waiting.verdict)
+    subject = parse_subject(waiting.name)
+    held = held_in(waiting.verdict)
     title = subject.title if subject is not None else waiting.name
     return f"qlop waits for {title}: {held.message}" if held else f"qlop changes {title}."
 

@@ -431,15 +431,19 @@ def _other(one: GuestInPlan, field: str, *, is_removed: bool) -> ChangedKey:
     return _changed(one, field, ARRIVES, is_open=differs)
 
 
-def _of_stated(one: GuestInPlan, field: str) -> Reach:
+def _of_stated(planned: GuestInPlan, field: str) -> Reach:
     """Return the effect of an address that qlop uses, and does not write to the VM."""
     slot, _, part = field.replace(keys.STATED, "net").partition(".")
-    if one.guest is None or one.guest.power is not Power.RUNNING or part not in {"ip", "ip6"}:
+    if (
+        planned.guest is None
+        or planned.guest.power is not Power.RUNNING
+        or part not in {"ip", "ip6"}
+    ):
         return ARRIVES
-    report = one.inputs.observed.usage.addresses.get(one.guest.vmid)
+    report = planned.inputs.observed.usage.addresses.get(planned.guest.vmid)
     addresses = [
         entry
-        for entry in own_addresses(one.guest, one.want, report, one.inputs.now)
+        for entry in own_addresses(planned.guest, planned.want, report, planned.inputs.now)
         if entry.card == slot and (":" in entry.address) == (part == "ip6")
     ]
     if all(entry.is_current for entry in addresses if entry.source is Source.MANIFEST):

@@ -61,7 +61,8 @@ async def _changed(
     paths = {file.path for file in {*before.files} ^ {*after.files}}
     if not paths:
         return ()
-    old, new = await reader.preview(before), await reader.preview(after)
+    old = await reader.preview(before)
+    new = await reader.preview(after)
     if old.is_current and new.is_current and new.desired is not None:
         return changed_services(old.desired, new.desired)
     return [name for name, service in desired.services.items() if service.origin.file in paths]

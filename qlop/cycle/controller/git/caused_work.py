@@ -22,8 +22,10 @@ def consequences(
 ) -> Iterator[Consequence]:
     """Yield the guests and objects with work that they would not have with ``before``."""
     idle = _when_idle(inputs)
-    old, new = planner.what_if(replace(idle, desired=before)), planner.what_if(idle)
-    old_verdicts, new_verdicts = _verdicts(old), _verdicts(new)
+    old = planner.what_if(replace(idle, desired=before))
+    new = planner.what_if(idle)
+    old_verdicts = _verdicts(old)
+    new_verdicts = _verdicts(new)
     earlier = work_left(old_verdicts, old.awaiting_approval)
     awaited = {guest.name for guest in status.subjects if guest.service in edited}
     unhealthy = {guest.name for guest in status.subjects if guest.awaits_health}
