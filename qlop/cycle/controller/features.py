@@ -59,6 +59,7 @@ predicted_failures = node_failures
 """Returns the guests that would have no place if a node failed after a plan."""
 
 paused_by_backups = first_run.pause_findings
+final_access_text = evidence.final_access_text
 """Warns of the containers that PVE will pause for their backups."""
 
 site_without_manifests = without_manifests
@@ -284,7 +285,3 @@ def settle_object(
         lost_at = change.doubtful_since or change.intended.at
         return settle_rules(change.intended, observed.firewalls.get(service), lost_at)
     return lost_answers.settle_object(change, observed, now)
-
-
-final_access_text = evidence.final_access_text
-"""Return what the firewall of a service does after all steps of a change."""

@@ -1,6 +1,7 @@
 """Show the impact of a pull request as Markdown."""
 
 from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import replace
 from itertools import chain
 
 from qlop.model.action.action_id import approval_key
@@ -129,7 +130,10 @@ def _plan(preview: Preview, plan: Plan) -> list[str]:
             f"The other changes interrupt no guest{end}" if lines else f"**{harmless}{end}**"
         )
         lines += [*(_summary(_worst(own)) or [harmless]), "", *_table(own, preview), ""]
-    keys = key_markdown(preview.changed_keys)
+    changes = preview.changed_keys
+    if len(_worst(own)) > ROWS_MAX:  # The table above may lack the row with a key.
+        changes = tuple(replace(change, is_in_plan=False) for change in changes)
+    keys = key_markdown(changes)
     lines += keys
     lines += outcome_markdown(beyond_plan(preview.outcomes))
     for warning in once_each(found.warnings)[:HOLDS_MAX]:

@@ -19,7 +19,7 @@ from qlop.model.messages.text import names_text
 from qlop.model.plan.plan import Plan, PlanInput, Planned
 from qlop.model.plan.preview import Comparison, Preview, Removal, refuses
 from qlop.model.reading import Absent, Known, Reading, Unknown
-from qlop.model.verdict import Held, SubjectVerdict, held_in
+from qlop.model.verdict import Held, Hold, SubjectVerdict, held_in, parts_of
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.reverts import kept_values
 
@@ -129,10 +129,15 @@ def _is_earlier(verdict: SubjectVerdict, old: Held | None, edited: set[str]) -> 
     if held is None or old is None:
         return False
     is_edited = not edited.isdisjoint(verdict.subject.split("/"))
-    if not (refuses(held) and refuses(old)):
+    if not refuses(held):
         return held == old and not is_edited
-    # An edit need not cause a refusal. And other guests change a message, as with free memory.
-    return held.reason is old.reason and (held.message == old.message or not is_edited)
+
+    def refusals(hold: Held) -> set[tuple[Hold, str]]:
+        # Without an edit, only other guests change a message, such as its free memory.
+        parts = filter(refuses, parts_of(hold))
+        return {(part.reason, part.message if is_edited else "") for part in parts}
+
+    return refusals(held) <= refusals(old)
 
 
 def _kept_values(inputs: PlanInput) -> Iterator[Finding]:

@@ -117,7 +117,7 @@ def _of_scheduled(kind: str, name: str, inputs: PlanInput) -> Iterator[str]:
 def _copies(noun: str, schedule: Schedule, keep: Retention, inputs: PlanInput) -> Iterator[str]:
     yield from _next(noun, schedule, inputs)
     if not keep.keeps_everything:
-        yield f"Older {noun}s than {keep.text()} are deleted; qlop asks before any goes sooner."
+        yield f"qlop keeps {keep.text()}, and asks first if this deletes {noun}s sooner."
 
 
 def _next(noun: str, schedule: Schedule, inputs: PlanInput) -> Iterator[str]:

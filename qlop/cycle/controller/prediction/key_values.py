@@ -11,7 +11,7 @@ from qlop.model.secrets.masking import MASK, Masker
 
 _PRIVATE = re.compile(
     r"(^|\.)(description|comment|content|userData|env|vars|value|args|entrypoint|lxc|haproxy"
-    r"|command|query|check|reload|sshKeys)($|[.\[])"
+    r"|command|query|check|sshKeys|loadTest\.script)($|[.\[])"
 )
 """The keys with notes, with the content of a file, or with free text that may have a password."""
 _PRIVATE_IN_URL = re.compile(r"(?<=\?)\S+|(?<=//)[^/\s]+(?=@)")

@@ -136,7 +136,7 @@ async def planned(
     current = inputs.orders if orders is None else orders
     cycle_runner = CycleRunner(
         manifests=manifests,
-        observer=_LastObservation(inputs),
+        observer=_LastObservation(inputs, read),
         reads=CycleReads(question_rounds=0),  # The same observation would give the same plan.
         executor=None,
         history=lambda: inputs.history,
@@ -299,17 +299,19 @@ class _LastObservation:
     """An observer that returns the last observation again."""
 
     inputs: PlanInput
+    read: Questions
     remark: str = ""
 
     async def observe(self, wanted: WantedReads) -> Observed:
         """Return the last observation, if it has all data that is needed."""
         known = wanted_reads(self.inputs.desired)
         leftovers = with_own_snapshots(self.inputs.history, self.inputs.orders)
-        is_known = wanted.snapshots_of <= known.snapshots_of | leftovers
-        if wanted.cluster != known.cluster or not is_known:
+        if wanted.cluster != known.cluster:
             raise PortError(
                 ErrorKind.NOT_FOUND, "the daemon has not read the data that these manifests need"
             )
+        if unread := wanted.snapshots_of - known.snapshots_of - leftovers - self.read.snapshots_of:
+            raise UnreadError(Questions(snapshots_of=unread))
         return self.inputs.observed
 
     async def online_nodes(self) -> Mapping[NodeName, bool]:

@@ -78,8 +78,10 @@ def final_access_text(service: DesiredService, inputs: PlanInput) -> str:
         return f"{text} It is unknown whether the firewall of the cluster is on."
     firewall, observed = reading.found.value, inputs.observed.guests
     guests = [observed[vmid] for vmid in firewall.guests if vmid in observed]
-    if levels := [level for level, _ in switched_off(firewall, guests)]:
-        return f"{text} {' '.join(levels)} The rules have no effect until it is on."
+    if not firewall.is_cluster_on:
+        return f"{text} But the firewall of the cluster is off, so the rules have no effect."
+    if any(switched_off(firewall, guests)):
+        return f"{text} But each network interface first needs `firewall: true`."
     return text
 
 
