@@ -21,6 +21,9 @@ def documents(entries: Iterable[Entry]) -> dict[tuple[str, str], str]:
         if entry.kind in kinds.KINDS:  # Its service has the guest and the metadata.
             spec = {key: value for key, value in entry.spec.items() if key != "guest"}
             texts[entry.kind, entry.name] = json.dumps(spec)
+        elif entry.kind == "Cluster":  # Each key in these two mappings is a change of its own.
+            spec = {"defaults": {}, "policy": {}, **entry.spec}
+            texts[entry.kind, entry.name] = text_of(entry, spec)
         elif entry.kind != "Service":
             texts[entry.kind, entry.name] = text_of(entry, entry.spec)
     return texts

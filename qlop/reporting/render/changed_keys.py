@@ -66,7 +66,7 @@ def _documents(change: KeyChange) -> str:
 
 def _text(change: KeyChange) -> str:
     old, new = short_pair(change.old, change.new)
-    if change.is_in_plan or old == new or HIDDEN_NOTES in {old, new}:
-        verb = "removed" if not new else "changed" if old else "added"
-        return f"{change.key} {verb}".lstrip()
-    return f"{change.key} {old or '(not set)'} -> {new or '(not set)'}"
+    if not (change.is_in_plan or old == new or HIDDEN_NOTES in {old, new}):
+        return f"{change.key} {old or '(not set)'} -> {new or '(not set)'}"
+    verb = "changed" if old else "added"
+    return f"{change.key} {verb if new else 'removed'}".lstrip()

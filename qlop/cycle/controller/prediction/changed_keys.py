@@ -51,7 +51,8 @@ def _of_documents(
     before: Mapping[tuple[str, str], str], after: Mapping[tuple[str, str], str]
 ) -> Iterator[KeyChange]:
     for kind, name in sorted(before.keys() | after.keys()):
-        old, new = before.get((kind, name)), after.get((kind, name))
+        old = before.get((kind, name))
+        new = after.get((kind, name))
         if old is None or new is None:
             yield _as_a_whole(kind, name, old, new)
         elif old != new:
@@ -66,7 +67,8 @@ def _as_a_whole(kind: str, name: str, old: object, new: object) -> KeyChange:
 
 def _of_files(base: Desired, desired: Desired) -> Iterator[KeyChange]:
     for path in sorted(base.files.keys() | desired.files.keys()):
-        old, new = base.files.get(path), desired.files.get(path)
+        old = base.files.get(path)
+        new = desired.files.get(path)
         if old != new:
             yield _as_a_whole(FILE, path, old, new)
 

@@ -28,7 +28,9 @@ def effect_of(change: KeyChange, inputs: PlanInput) -> str:
 
 
 def _sentences(change: KeyChange, inputs: PlanInput) -> Iterator[str]:
-    desired, name, key = inputs.desired, change.names[0], change.key
+    desired = inputs.desired
+    name = change.names[0]
+    key = change.key
     if not (key or change.new):
         return
     if change.kind == SERVICE:
@@ -81,15 +83,16 @@ def _updates(service: DesiredService, inputs: PlanInput) -> Iterator[str]:
 
 
 def _of_policy(key: str, inputs: PlanInput) -> Iterator[str]:
-    policy, services = inputs.desired.cluster.policy, inputs.desired.services.values()
-    if re.match(r"policy($|\.windows|\.blackouts|\.timezone)", key):
+    policy = inputs.desired.cluster.policy
+    services = inputs.desired.services.values()
+    if re.match(r"policy\.(windows|blackouts|timezone)", key):
         changed = [window for window in policy.windows if f"{key}.".startswith(_key_of(window))]
         windows = changed or policy.windows
         yield from _openings(windows, inputs)
         updated = [own.name for own in services if _is_updated_in(own, windows)]
         if updated:
             yield f"qlop then installs the updates of {names_text(updated)}."
-    if re.match(r"policy($|\.prune$|\.prune\.mode)", key):
+    if re.match(r"policy\.prune($|\.mode)", key):
         yield f"{PRUNE_FATES[policy.prune.mode]}, unless their service has its own rule."
 
 

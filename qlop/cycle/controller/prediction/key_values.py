@@ -34,7 +34,8 @@ def differences(old: Yaml, new: Yaml, key: str = "") -> Iterator[tuple[str, str,
 
 def _parts(old: Yaml, new: Yaml) -> list[tuple[str, Yaml, Yaml]]:
     """Return the steps into two mappings, or two lists of mappings. Other values have none."""
-    before, after = old or type(new)(), new or type(old)()
+    before = type(new)() if old is None else old
+    after = type(old)() if new is None else new
     if isinstance(before, dict) and isinstance(after, dict):
         return [(f".{name}", before.get(name), after.get(name)) for name in after | before]
     if not (isinstance(before, list) and isinstance(after, list)):
@@ -42,11 +43,13 @@ def _parts(old: Yaml, new: Yaml) -> list[tuple[str, Yaml, Yaml]]:
     if not any(isinstance(entry, dict) for entry in (*before, *after)):
         return []
     for naming_key in _NAMING_KEYS:
-        old_entries, new_entries = _named(before, naming_key), _named(after, naming_key)
+        old_entries = _named(before, naming_key)
+        new_entries = _named(after, naming_key)
         are_named = (len(old_entries), len(new_entries)) == (len(before), len(after))
         if are_named and old_entries != new_entries:  # Equal entries are in another order.
             return _parts(old_entries, new_entries)
-    old_places, new_places = dict(enumerate(before)), dict(enumerate(after))
+    old_places = dict(enumerate(before))
+    new_places = dict(enumerate(after))
     return [(f"[{at}]", old_places.get(at), new_places.get(at)) for at in old_places | new_places]
 
 

@@ -76,7 +76,8 @@ def final_access_text(service: DesiredService, inputs: PlanInput) -> str:
     reading = inputs.observed.firewalls.get(service.name)
     if reading is None or not isinstance(reading.found, Known):
         return f"{text} It is unknown whether the firewall of the cluster is on."
-    firewall, observed = reading.found.value, inputs.observed.guests
+    firewall = reading.found.value
+    observed = inputs.observed.guests
     guests = [observed[vmid] for vmid in firewall.guests if vmid in observed]
     if not firewall.is_cluster_on:
         return f"{text} But the firewall of the cluster is off, so the rules have no effect."

@@ -1,0 +1,1 @@
+"""The law that a plan names each changed key."""
