@@ -52,7 +52,7 @@ def shown(site: InheritedSite, command: str = "qlop status") -> str:
     return " ".join(site.type(command).split())
 
 
-def asks(site: InheritedSite) -> list[object]:
+def asks(site: InheritedSite) -> list[dict]:
     return json.loads(site.type("qlop status --json"))["asks"]
 
 
@@ -85,7 +85,9 @@ def test_merge_ends_the_question_and_changes_no_guest(tmp_path, how):
         merge(site, MERGES[how])
 
         assert (branches(site), memory(site), site.tasks("erp-app")) == ([], "12288", tasks)
-        assert (LINK in shown(site), asks(site)) == (False, [])
+        assert LINK not in shown(site)
+        # As after a direct commit, the pending value waits for a reboot by a person.
+        assert [ask["reason"] for ask in asks(site)] == ["memory will take effect with a reboot"]
         assert pushes(site) == ["main", BRANCH, BRANCH]
 
 
