@@ -75,9 +75,10 @@ function whyEmpty(answer) {
   return state.site.only_watches ? t("qlop only watches") : t("qlop has read no manifests from git.");
 }
 
-function report({ commit, summary, outcomes, guests }) {
+function report({ commit, edits, summary, outcomes, guests }) {
   return html`<ul key=${commit.id} class="card rows report" aria-label=${commit.id}>
     <li><div><p>${commitText(commit)}</p><p><${Message} text=${summary} /></p></div></li>
+    ${edits.map((edit) => html`<li><div><p>${commitText(edit.commit)}</p><p class="minor">${edit.services}</p></div></li>`)}
     <${Folded} list=${outcomes} row=${outcomeRow} onPhone=${5} />
     <${Folded} list=${guests} row=${guestRow} shown=${5} />
   </ul>`;
