@@ -117,7 +117,13 @@ def test_mount_point_of_a_container_is_shown_as_not_measured(browser, sites, dev
         page = visit.page
         page.get_by_role("searchbox").fill("helpdesk")
         expect(page.locator("td.fullest")).to_have_count(1)
-        expect(page.locator("td.fullest").get_by_text("Not measured: /srv")).to_be_visible()
+        disk = page.locator("td.fullest")
+        if device is PHONE:
+            expect(disk.get_by_text("Not measured: /srv")).to_be_visible()
+        else:
+            mark = "value => getComputedStyle(value, '::after').content"
+            assert disk.locator(".value").evaluate(mark).startswith('"+?"')
+            expect(disk.get_by_title("Not measured: /srv")).to_be_visible()
 
         page.locator(".guests tbody th a").click()
         expect(page.locator(".storages").get_by_text("Not measured: /srv")).to_be_visible()

@@ -17,6 +17,7 @@ from tests.time_limits import TIMEOUT_S
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(300)]  # runs a browser
 
 WAIT_MS = TIMEOUT_S * 1000
+ONLY_ANSWERING = "Only an application that answers now gets a check."
 
 
 @contextlib.contextmanager
@@ -64,6 +65,12 @@ def test_operator_states_an_address_and_takes_the_checks(tmp_path):
             dialog.get_by_label("Require these titles").check()
             dialog.get_by_role("button", name="Write the checks").click()
             expect(dialog).to_contain_text("has written the checks", timeout=WAIT_MS)
+            expect(dialog).not_to_contain_text(ONLY_ANSWERING)
+
+            dialog.get_by_role("button", name="Close").click()
+            page.get_by_role("button", name="Find applications").click()
+            dialog.get_by_role("button", name="Connect").click()
+            expect(dialog).to_contain_text(ONLY_ANSWERING, timeout=WAIT_MS)
 
         (entry,) = yaml.safe_load(site.journal.with_name("checks.yaml").read_text())["guests"]
     assert entry["address"] == "10.10.20.108"

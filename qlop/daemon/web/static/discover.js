@@ -39,7 +39,8 @@ class DiscoverDialog extends Component {
       if (answer.error) return this.setState({ isSent: false, error: answer.error, remedy: answer.remedy, next: null });
       const needsAddress = answer.skipped?.some(({ takes_address: takesAddress }) => takesAddress) && !answer.has_targets;
       const hasTitles = answer.proposals?.some(({ titles }) => titles.length > 0);
-      this.setState({ isSent: false, lines, needsAddress, hasTitles, next: nextStep(request, answer) });
+      const hasFoundNothing = answer.proposals?.length === 0;
+      this.setState({ isSent: false, lines, needsAddress, hasTitles, hasFoundNothing, next: nextStep(request, answer) });
       if (answer.unwritten?.length) this.setState({ error: answer.refusal, remedy: `qlop discover ${answer.unwritten[0].service}` });
     } catch (error) {
       this.setState({ isSent: false, error: error instanceof Refusal ? error.message : t("qlop does not answer") });
@@ -52,13 +53,14 @@ class DiscoverDialog extends Component {
     return this.state.next ? this.send({ ...this.state.next.request, titles: form.has("titles") }) : this.list(form.get("address").trim());
   };
 
-  render({ order: { guest } }, { isSent, lines = [], next, needsAddress, hasTitles, error, remedy }) {
+  render({ order: { guest } }, { isSent, lines = [], next, needsAddress, hasTitles, hasFoundNothing, error, remedy }) {
     const label = next?.label ?? (needsAddress && t("Use this address"));
     return html`<dialog ref=${this.dialog} class="card" aria-labelledby="order" onClose=${() => update({ order: null })}>
       <form onSubmit=${this.submit}>
         <h2 id="order">${t("Find applications")}: ${guest.label}</h2>
         <div role="status">
           ${lines.map((spans) => html`<p><${Spans} of=${spans} /></p>`)}
+          ${hasFoundNothing && html`<p>${t("Only an application that answers now gets a check. If one is down, start it and search again.")}</p>`}
           ${isSent && html`<p class="minor">${t("Not done yet. Please wait.")}</p>`}
         </div>
         ${needsAddress && html`<label>${t("Address of the VM")}<input name="address" maxlength="50" autocomplete="off" required /></label>`}

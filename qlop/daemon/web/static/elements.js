@@ -136,7 +136,7 @@ export function Meter({ label, share, text, mayBeFull }) {
   const tone = mayBeFull || share < 0.85 ? "change" : share < 0.95 ? "warn" : "bad";
   return html`<div class="meter ${tone}">
     ${label && html`<span class="minor">${label}</span>`}
-    ${isKnown ? html`<span class="value">${text ?? percent(share)}</span>` : html`<span class="minor">${t("Not read")}</span>`}
+    ${isKnown ? html`<span class="value">${text ?? percent(share)}</span>` : html`<span class="minor unread" title=${t("Not read")}><span>${t("Not read")}</span></span>`}
     <div class="bar">${isKnown && html`<div style=${{ width: `${Math.min(share, 1) * 100}%` }} />`}</div>
   </div>`;
 }

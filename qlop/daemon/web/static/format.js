@@ -24,8 +24,9 @@ export function number(value, digits = 0) {
   return format("NumberFormat", { maximumFractionDigits: digits }).format(value);
 }
 
+// A half is rounded as in the commands: 12.5 is 12.
 export function percent(share) {
-  return `${number(share * 100, share < 0.1 ? 1 : 0)}%`;
+  return `${format("NumberFormat", { maximumFractionDigits: share < 0.1 ? 1 : 0, roundingMode: "halfEven" }).format(share * 100)}%`;
 }
 
 export function size(bytes) {
@@ -67,5 +68,6 @@ export function ago(at) {
   if (state.isLost) return time(at);
   const seconds = Math.max(0, (new Date(state.site.now) - new Date(at)) / 1000);
   const [unit, length] = unitFor(seconds);
-  return format("RelativeTimeFormat", {}).format(-Math.floor(seconds / length), unit);
+  const age = format("NumberFormat", { style: "unit", unit, unitDisplay: "long" }).format(Math.floor(seconds / length));
+  return t("{age} ago", { age });
 }

@@ -11,7 +11,7 @@ import { Approvals, OrderButton, Orders } from "./orders.js";
 import { Patch } from "./patch.js";
 import { Plots } from "./plots.js";
 import { SilenceButton } from "./silence.js";
-import { ask } from "./state.js";
+import { ask, state } from "./state.js";
 import { outageTitle } from "./summary.js";
 import { Uptime } from "./uptime.js";
 import { Component } from "./vendor/preact.js";
@@ -19,7 +19,7 @@ import { Component } from "./vendor/preact.js";
 export function Guest({ guest, outage, verdict, health, checks, backup, snapshots, lock, uptime, survive, disks, comparison, patch, approvals, orders, last_event: lastEvent }) {
   if (!guest) return html`<h1>${t("Guest not found")}</h1><p><a href="#/">${t("Show all guests")}</a></p>`;
   const { name, vmid, node, service } = guest;
-  const facts = [vmid && `VMID ${vmid}`, node && `${t("Node")} ${node}`];
+  const facts = [vmid && `VMID ${vmid}`, node && `${t("Node")} ${node}`, guest.tags.length && `${t("Tags")}: ${guest.tags.join(", ")}`];
   return html`
     <div class="title">
       <div>
@@ -27,7 +27,7 @@ export function Guest({ guest, outage, verdict, health, checks, backup, snapshot
         <p class="minor">
           ${service ? html`${t("Service")} <a href=${serviceLink(service)}>${service}</a>` : t("Not managed by qlop")}${facts.filter(Boolean).map((fact) => ` · ${fact}`)}${guest.addresses.map((one) => html`${" · "}${addressText(one)}`)}
         </p>
-        ${outage ? outageLines(outage, verdict, health) : !verdict && guest.why && html`<p><${Message} text=${guest.why} /></p>`}
+        ${outage ? outageLines(outage, verdict, health) : reasonLines(guest, verdict)}
       </div>
       <div class="buttons">
         ${guest.pve_url && html`<a class="button" href=${guest.pve_url} target="_blank" rel="noreferrer">${t("Open in PVE")}</a>`}
@@ -42,7 +42,7 @@ export function Guest({ guest, outage, verdict, health, checks, backup, snapshot
     <div class="grid">
       ${part("answers snapshot reset", t("Buttons"), () => null)}
       ${part("verdict", t("Verdict"), () => verdict && verdictCard(guest, verdict, outage))}
-      ${part("health checks", t("Health"), () => (verdict || node) && healthCard(health, checks))}
+      ${part("health checks", t("Health"), () => (verdict || node) && healthCard(health, checks, outage))}
       ${part("backup", t("Last backup"), () => backupCard(guest, backup))}
       ${part("snapshots", t("Snapshots"), () => node && snapshotCard(snapshots))}
       ${part("lock", t("Lock"), () => lock.name && lockCard(lock))}
@@ -60,6 +60,7 @@ export function Guest({ guest, outage, verdict, health, checks, backup, snapshot
         ${!disks.length && html`<p class="minor">${t("Not read")}</p>`}
         ${disks.map(([path, used, whole]) => html`<${Meter} label=${path} share=${used / whole} text="${size(used)} / ${size(whole)}" />`)}
         ${unmeasuredText(guest)}
+        ${guest.has_unlisted_disks && html`<p class="minor">${t("More file systems exist, which are less full")}</p>`}
       </div>
     <//>`)}
     <${Changes} name=${name} version=${[lastEvent, guest.verdict, guest.state, ...(orders?.rows ?? []).map(({ id }) => id)].join()} />
@@ -73,6 +74,15 @@ function outageLines(outage, verdict, health) {
     <p class="text bad"><b>${outageTitle(outage)}</b> ${outage.since && t("since {time}", { time: time(outage.since) })}</p>
     ${outage.detail && !isInCard && html`<p><${Message} text=${outage.detail} /></p>`}
     <${Remedy} text=${outage.remedy} />
+  `;
+}
+
+function reasonLines({ is_silent: isSilent, reset, why }, verdict) {
+  if (!isSilent) return !verdict && why && html`<p><${Message} text=${why} /></p>`;
+  const remedy = [t("Its guest agent does not answer. Look at its console in PVE."), reset && state.caller.may_order && t("If the VM hangs, press Reset.")];
+  return html`
+    <p class="text warn"><b>${t("The guest runs, but qlop has no sign of life from it now.")}</b></p>
+    <${Remedy} text=${remedy.filter(Boolean).join(" ")} lang=${state.language} />
   `;
 }
 
@@ -94,15 +104,17 @@ function verdictCard(guest, { messages, remedy }, outage) {
   `);
 }
 
-function healthCard(health, { without_result: waiting, command }) {
+// A check fails several times before the guest is unhealthy. The outage begins with the first failure.
+function healthCard(health, { without_result: waiting, command }, outage) {
+  const isFailing = health?.condition === "unhealthy";
   const rest = html`
     ${waiting.map((check) => html`<p><code>${check}</code> <span class="minor">${t("No result")}</span></p>`)}
-    ${command && html`<p class="minor">${t("No check shows whether an application works. To find checks:")} <code>${command}</code></p>`}
+    ${command && !isFailing && html`<p class="minor">${t("No check shows whether an application works. To find checks:")} <code>${command}</code></p>`}
   `;
   if (!health) return card(t("Health"), "dim", t("Not checked"), rest);
   const words = { healthy: ["good", t("Healthy")], unhealthy: ["bad", t("Unhealthy")], unknown: ["dim", t("Unknown")] };
   return card(t("Health"), ...words[health.condition], html`
-    <p class="minor">${t("since {time}", { time: time(health.since) })}</p>
+    <p class="minor">${t("since {time}", { time: time((isFailing && outage?.since) || health.since) })}</p>
     ${health.checks.map(({ check, condition, message, only_reports: onlyReports, certificate }) => html`<p>
       <code>${check}</code> ${message ? html`<${Message} text=${message} />` : words[condition][1]}
       ${onlyReports && html`<span class="minor"> · ${t("only reports")}</span>`}

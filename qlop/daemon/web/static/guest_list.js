@@ -3,9 +3,11 @@
 import { Badge, Icon, Meter, Reason, Section, guestLink, html, onlyProblems, searchField } from "./elements.js";
 import { isPhone } from "./folded.js";
 import { ago, size, t, time } from "./format.js";
-import { filter, isCurrent, state } from "./state.js";
+import { filter, isCurrent, refresh, state } from "./state.js";
 
 const GUESTS_ON_PHONE = 3;
+const LONG_NAME = 20;
+const END_OF_NAME = 6;
 
 export function showGuests(chosen) {
   filter({ search: "", problems: 0, node: "", tag: "", ...chosen });
@@ -49,25 +51,30 @@ function sortingHead([key, title]) {
 
 export function guestTable(list, head = ([, title]) => html`<th>${title}</th>`) {
   if (!list.total) return html`<p class="empty" role="status">${t("No guests found.")}</p>`;
-  return html`<table>
+  const shared = list.reasons.filter((reason) => whyText(reason) && list.rows.some(({ name }) => reason.names.includes(name)));
+  return html`${shared.length > 0 && html`<ul class="reasons">
+    ${shared.map((reason, index) => html`<li id="reason-${index + 1}" data-reason=${index + 1}>${whyText(reason)}</li>`)}
+  </ul>`}<table>
     <thead><tr>${Object.entries(titles()).map(head)}<th class="unseen">${t("Details")}</th></tr></thead>
-    <tbody>${list.rows.map(row)}</tbody>
+    <tbody>${list.rows.map((guest) => row(guest, shared.findIndex(({ names }) => names.includes(guest.name)) + 1))}</tbody>
   </table>`;
 }
 
-// A tag from a bookmark stays in the list, although no guest may have it now.
+// A node or a tag from a bookmark stays in its list, although it may no longer exist.
 function filters(query, nodes, tags) {
   const tag = query.get("tag")?.toLowerCase() ?? "";
-  const offered = [...new Set([...tags, tag])].filter(Boolean);
+  const node = query.get("node") ?? "";
+  const options = (names) => [...new Set(names)].filter(Boolean).map((name) => html`<option key=${name} value=${name}>${name}</option>`);
+  const offered = options([...tags, tag]);
   return html`<div class="filters" role="search" tabindex="-1" onKeyDown=${toFirstRow}>
     ${searchField(t("Name, VMID, address, tag or reason"))}
-    <select aria-label=${t("Node")} value=${query.get("node") ?? ""} onChange=${(event) => filter({ node: event.target.value })}>
+    <select aria-label=${t("Node")} value=${node} onChange=${(event) => filter({ node: event.target.value })}>
       <option value="">${t("All nodes")}</option>
-      ${nodes.map(({ name }) => html`<option key=${name} value=${name}>${name}</option>`)}
+      ${options([...nodes.map(({ name }) => name), node])}
     </select>
     ${offered.length > 0 && html`<select aria-label=${t("Tag")} value=${tag} onChange=${(event) => filter({ tag: event.target.value })}>
       <option value="">${t("All tags")}</option>
-      ${offered.map((name) => html`<option key=${name} value=${name}>${name}</option>`)}
+      ${offered}
     </select>`}
     <select class="sort" aria-label=${t("Sort by")} value=${sorting()} onChange=${(event) => filter({ sort: event.target.value })}>
       ${Object.entries(titles()).map(([key, title]) => html`
@@ -79,38 +86,51 @@ function filters(query, nodes, tags) {
 }
 
 // Enter in the search field skips the filters and the titles of the columns.
-function toFirstRow(event) {
+async function toFirstRow(event) {
   if (event.key !== "Enter" || event.target.type !== "search") return;
   event.preventDefault();
-  event.currentTarget.parentElement.querySelector("tbody a")?.focus();
+  const card = event.currentTarget.parentElement;
+  // The answer to the last letter may not have arrived yet.
+  if (await refresh()) card.querySelector("tbody a")?.focus();
 }
 
-function row(guest) {
+// `reason` is the number of the guest's reason above the table, 0 if it has none there.
+function row(guest, reason) {
   return html`<tr key=${guest.name}>
-    <th scope="row"><a href=${guestLink(guest.name)}>${guest.label}</a></th>
+    <th scope="row" data-reason=${reason || null}>${nameLink(guest, reason)}</th>
     <td class="vmid minor">${guest.vmid}</td>
     <td class="state"><${Badge} of=${guest.state} /></td>
-    <td class="where">${guest.node}</td>
+    <td class="where" title=${guest.node}>${guest.node}</td>
     <td class="load" data-label="CPU">${!guest.is_off && html`<${Meter} share=${guest.cpu} />`}</td>
     <td class="load" data-label=${t("Memory")}>${!guest.is_off && html`<${Meter} share=${guest.memory} mayBeFull />`}</td>
-    <td class="load fullest" data-label=${t("Fullest disk")}>${!guest.is_off && fullestDisk(guest.fullest)}${unmeasuredText(guest)}</td>
-    <td class="addresses minor" data-label=${t("Address")}>${guest.address ? addressText(guest.address) : !guest.is_address_known && t("Not read")}</td>
-    <td class="tags">${guest.tags.map(tagLink)}</td>
+    <td class="load fullest" data-label=${t("Fullest disk")}>${!guest.is_off && fullestDisk(guest)}${unmeasuredText(guest)}</td>
+    <td class="addresses minor" data-label=${t("Address")} title=${guest.address?.address}>${guest.address ? addressText(guest.address) : !guest.is_address_known && t("Not read")}</td>
+    <td class="tags" title=${guest.tags.join(", ")}>${guest.tags.map(tagLink)}</td>
     <td class="backup" data-label=${t("Backup")}>${guest.backup && backupAge(guest.backup)}</td>
-    <td class="why">${whyText(guest)}</td>
+    <td class="why">${!reason && whyText(guest)}</td>
   </tr>`;
 }
 
-function fullestDisk(disk) {
-  if (!disk) return html`<${Meter} />`;
-  const [used, whole] = disk.space;
-  return html`<div title="${disk.mountpoint}: ${size(used)} / ${size(whole)}"><${Meter} label=${disk.mountpoint} share=${disk.share} /></div>`;
+// A name that is too long for its column loses its middle, because similar names differ at the end.
+function nameLink({ name, label }, reason) {
+  const parts = label.length > LONG_NAME ? [label.slice(0, -END_OF_NAME), label.slice(-END_OF_NAME)] : [label];
+  return html`<a href=${guestLink(name)} title=${label} aria-label=${label} aria-describedby=${reason ? `reason-${reason}` : null}>
+    ${parts.map((text) => html`<span>${text}</span>`)}
+  </a>`;
 }
 
-export function unmeasuredText({ unmeasured }) {
-  return unmeasured && html`<p class="minor unmeasured" title=${t("PVE measures only the root file system of a container.")}>
-    ${t("Not measured: {paths}", { paths: unmeasured })}
-  </p>`;
+function fullestDisk(guest) {
+  const disk = guest.fullest;
+  if (!disk) return html`<${Meter} />`;
+  const [used, whole] = disk.space;
+  const title = [`${disk.mountpoint}: ${size(used)} / ${size(whole)}`, unmeasuredWords(guest)].filter(Boolean).join(" · ");
+  return html`<div title=${title}><${Meter} label=${disk.mountpoint} share=${disk.share} /></div>`;
+}
+
+const unmeasuredWords = ({ unmeasured }) => (unmeasured ? t("Not measured: {paths}", { paths: unmeasured }) : null);
+
+export function unmeasuredText(guest) {
+  return guest.unmeasured && html`<p class="minor unmeasured">${unmeasuredWords(guest)}</p>`;
 }
 
 // The keyboard has the list of tags above the table, so it need not pass each tag of each row.
@@ -122,8 +142,8 @@ function tagLink(tag) {
   return html`<button type="button" class="tag" tabindex="-1" onClick=${choose}>${tag}</button>`;
 }
 
-function whyText({ verdict, is_released: isReleased, hold, why }) {
-  const isUnmanaged = !verdict && !state.site.only_watches;
+function whyText({ has_manifest: hasManifest, is_released: isReleased, hold, why }) {
+  const isUnmanaged = !hasManifest && !state.site.only_watches;
   const owner = isReleased ? t("Released from qlop") : isUnmanaged && t("Not managed by qlop");
   return (owner || why) && html`${owner}${owner && why && ": "}${why && html`<${Reason} hold=${hold} text=${why} />`}`;
 }
@@ -143,9 +163,14 @@ export function backupAge({ at, is_read: isRead, alert, problem }) {
 
 export function pages({ first, step, rows, total }) {
   const last = first + rows.length;
+  const turn = (event, to) => {
+    const card = event.target.closest(".card");
+    filter({ first: to });
+    card.scrollIntoView();
+  };
   return html`<div class="pages">
     <span class="minor" role="status">${t("{first}–{last} of {total}", { first: first + 1, last, total })}</span>
-    <button disabled=${!first} onClick=${() => filter({ first: first - step })}>${t("Previous")}</button>
-    <button disabled=${last >= total} onClick=${() => filter({ first: last })}>${t("Next")}</button>
+    <button disabled=${!first} onClick=${(event) => turn(event, first - step)}>${t("Previous")}</button>
+    <button disabled=${last >= total} onClick=${(event) => turn(event, last)}>${t("Next")}</button>
   </div>`;
 }

@@ -30,12 +30,21 @@ function nightText(since, until) {
   return t("qlop makes this change between {since} and {until}. If that is not possible, qlop asks again.", { since: `${day(since)}, ${clock(since)}`, until: `${clock(until)} ${zoneName(until)}` });
 }
 
+function staysOffText(node) {
+  return [
+    t("This says that node {node} stays off on purpose. qlop sends no more messages about the node, also none when it is back.", { node }),
+    t("It starts no guest. Guests that are down are still reported. The steps and the warnings about data stay on this page."),
+    t("If you only wait for a repair, press Silence on the card of the node instead."),
+  ].join(" ");
+}
+
 // Return the label of an order's button, and the effect of the order.
-function wordsFor({ kind, target, approval, night = state.site.tonight }) {
+function wordsFor({ kind, target, approval, risk, night = state.site.tonight }) {
   if (approval?.undo) return undoWords(kind, approval, night);
   if (kind === "revoke" && target.includes(" ")) {
     return [t("End {count} orders", { count: target.split(" ").length }), t("The orders end now. An action that has started continues.")];
   }
+  if (risk === "stays-off" && target.startsWith("node/")) return [t("Accept risk"), staysOffText(target.slice("node/".length))];
   const [since, until] = night;
   return {
     tonight: [
@@ -224,6 +233,9 @@ export class OrderDialog extends Component {
         ${foreseen?.fuses.length > 0 && fuseQuestion(foreseen)}
         ${kind === "refuse" && !approval.undo && approval.is_pending && html`<p class="text warn">${t("PVE has the new values already. Any restart applies them. So qlop alerts you instead of healing this guest by a restart.")}</p>`}
         ${kind === "accept" && html`<label>${t("For")}<select name="target">${order.subjects.map((one) => html`<option value=${one}>${shownName(one)}</option>`)}</select></label>`}
+        ${order.total > order.subjects?.length && html`<p class="text warn">
+          ${t("This list has only the first {count} of {total}. To choose from all, first press the link beside their names.", { count: order.subjects.length, total: order.total })}
+        </p>`}
         ${order.choices && html`<label>${t("For")}<select name="target">${order.choices.map(([value, text]) => html`<option value=${value}>${text}</option>`)}</select></label>`}
         <label>${t("Reason")}<input name="reason" maxlength="200" autocomplete="off" required /></label>
         ${["suspend", "silence"].includes(kind) && html`<label>${t("Start in the time zone {zone} (empty: now)", { zone: state.site.zone })}<input name="from" type="datetime-local" /></label>`}

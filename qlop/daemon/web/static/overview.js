@@ -52,6 +52,7 @@ function usedMeter(label, space) {
 
 function nodeCard(node) {
   const { name, guests, drain } = node;
+  const isDrained = drain && drain.state !== "returning";
   return html`<article key=${name} class="card node ${isCurrent() ? node.state : ""}" aria-label=${name}>
     <div class="title"><h3>${name}</h3><${Badge} of=${node.state} /></div>
     <div class="loads"><${Meter} label="CPU" share=${node.cpu} />${usedMeter(t("Memory"), node.memory)}</div>
@@ -63,7 +64,7 @@ function nodeCard(node) {
       ${isCurrent() && !guests.rows.length && node.problems > 0 && html`<span class="badge warn">
         ${t("{count} problem|{count} problems", { count: node.problems })}
       </span>`}
-      ${node.state !== "offline" && html`<${OrderButton} kind=${drain && drain.state !== "returning" ? "undrain" : "drain"} target=${name} />`}
+      ${(isDrained || node.state !== "offline") && html`<${OrderButton} kind=${isDrained ? "undrain" : "drain"} target=${name} />`}
       <${SilenceButton} node=${name} />
     </div>
   </article>`;

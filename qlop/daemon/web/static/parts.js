@@ -138,21 +138,27 @@ function topicOf(topic) {
   return word && state.language !== "en" && html`<span class="minor">${word}: </span>`;
 }
 
-export function note({ topic, hold, message, remedy, steps, order, snapshot, risk, subjects, changed = [] }, name = "", isUrgent = false, answers = []) {
+export function note(fields, name = "", isUrgent = false, answers = []) {
+  const { topic, hold, message, remedy, steps, order, snapshot, risk, subjects, isNamed, changed = [] } = fields;
   const hasButton = (order || snapshot) && state.caller.may_order;
   const ordered = order && subjects.length ? subjects.slice(0, NAMES_SHOWN).map(shownName).join(", ") + (subjects.length > NAMES_SHOWN ? ", …" : "") : shownName(name);
   const advice = (text, index) => html`<${Remedy} text=${text} isMinor=${!isUrgent || index > 0} />`;
   return html`<div class="note ${topic === "done" ? "brief" : ""}">
     <div>
-      <p>${hold && state.language !== "en" ? `${t(hold)}. ` : topicOf(topic)}<${Message} text=${message} /></p>
+      <p>${hold && state.language !== "en" ? `${t(hold)}. ` : topicOf(topic)}${isNamed && `${shownName(name)}: `}<${Message} text=${message} /></p>
       ${!hasButton && besideAnswers(hold && answers, remedy.map(advice))}
+      ${fields.is_in_reasons && html`<${Remedy} text=${seeReasons()} lang=${state.language} isMinor=${!isUrgent} />`}
       ${steps && html`<${Folded} list=${steps} tag="p" shown=${steps.shown} row=${(text) => advice(text, 1)} />`}
     </div>
     <${SnapshotButtons} target=${snapshot} />
     ${order && html`<${OrderButton} kind="revoke" target=${order} name=${`${ordered} ${message}`.trim()} />`}
     ${changed.map((guest) => html`<${KeepButton} name=${guest} isNamed=${changed.length > 1} />`)}
-    ${risk && html`<${OrderButton} kind="accept" target=${subjects[0]} risk=${risk} subjects=${subjects} name=${message} />`}
+    ${risk && html`<${OrderButton} kind="accept" target=${subjects[0]} risk=${risk} subjects=${subjects} total=${fields.subjects_total} name=${message} />`}
   </div>`;
+}
+
+function seeReasons() {
+  return t("Open {list} under {part}, further down.", { list: `"${t("Reasons, and what to do")}"`, part: `"${t("Safe?")}"` });
 }
 
 function safety({ topic, text, tone }) {

@@ -33,6 +33,7 @@ export class Refusal extends Error {
 export function start(drawPage) {
   draw = drawPage;
   addEventListener("hashchange", followLink);
+  addEventListener("click", (event) => event.target.closest("a") && history.replaceState({ scrollY }, ""));
   document.addEventListener("visibilitychange", refresh);
   draw();
   refresh();
@@ -99,6 +100,7 @@ export function signOut() {
   update({ caller: { needs_token: true }, site: null, content: null, order: null, notice: "" });
 }
 
+// Return whether the page now shows the answer to this request.
 export async function refresh() {
   clearTimeout(timer);
   const request = ++newestRequest;
@@ -117,6 +119,7 @@ export async function refresh() {
   if (wasUpgraded) return location.reload();
   timer = setTimeout(refresh, POLL_MS);
   update(changes);
+  return !changes.isLost;
 }
 
 // Change which rows are listed, and their order. The address has the filter, so it can be bookmarked.
@@ -128,11 +131,12 @@ export function filter(changes) {
   refresh();
 }
 
-function followLink() {
+// After Back, a view is scrolled to where the person has left it.
+async function followLink() {
   update({ route: currentRoute(), content: null, order: null, notice: "" });
   scrollTo(0, 0);
   document.querySelector("main").focus({ preventScroll: true });
-  refresh();
+  if ((await refresh()) && history.state) scrollTo(0, history.state.scrollY);
 }
 
 function currentRoute() {

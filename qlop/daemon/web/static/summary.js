@@ -3,7 +3,7 @@
 import { Answers, besideAnswers } from "./answers.js";
 import { DeadNodeSteps } from "./dead_node.js";
 import { Chip, Icon, Message, Remedy, guestLink, hasFailed, html, moreText } from "./elements.js";
-import { Folded } from "./folded.js";
+import { Folded, isPhone } from "./folded.js";
 import { number, t, time } from "./format.js";
 import { shownName } from "./names.js";
 import { showGuests } from "./guest_list.js";
@@ -57,7 +57,8 @@ export function outageTitle({ cause, subject, node }) {
     "network-lost": t("No checked guest in the network {name} answers", { name: subject?.replace(/^network /, "") }),
     "node-offline": t("Node {node} is offline", { node }),
     "node-service": t("A service of PVE on {node} does not work", { node }),
-    "on-offline-node": t("Node {node} is offline", { node }),
+    "node-booted": t("Node {node} has booted, and its guests wait for their turn to start", { node }),
+    "on-offline-node": t("{name} is on node {node}, which is offline", { name, node }),
     missing: t("{name} is missing", { name }),
     "not-running": t("{name} is not running", { name }),
     unhealthy: t("{name} fails its health checks", { name }),
@@ -128,9 +129,9 @@ function downGuests(label, guests, chosen = { problems: 1 }) {
 }
 
 // The guests of a storage, or those of an offline node that add the same to its remedy.
-function guestGroup({ guests, remedy }, node) {
+function guestGroup({ guests, remedy }, index, node) {
   if (!node) return downGuests(t("Down, with a disk on this storage:"), guests);
-  return html`${downGuests(t("Guests on this node:"), guests, { node })} ${remedy && html`<p><${Message} text=${remedy} /></p>`}`;
+  return html`${downGuests(index ? t("Also:") : t("Guests on this node:"), guests, { node })} ${remedy && html`<p><${Message} text=${remedy} /></p>`}`;
 }
 
 function translatedRemedy({ remedy, node }) {
@@ -141,17 +142,20 @@ function outageRow(outage) {
   const { groups, is_guest: isGuest, notes_of_others: others, warnings } = outage;
   const remedy = isGuest ? outage.remedy : translatedRemedy(outage);
   const title = outageTitle(outage);
+  const steps = outage.steps && isCurrent() && html`<${DeadNodeSteps} ...${outage.steps} />`;
   return html`<li key=${outage.key}>
     <div>
       ${title !== headline().title && html`<h2>${isGuest ? html`<a href=${guestLink(outage.subject)}>${title}</a>` : title}</h2>`}
+      ${outage.accepted && html`<p>${t("Off on purpose, says {by}: {reason}", outage.accepted)}</p>`}
       ${outage.detail && html`<p><${Message} text=${outage.detail} /></p>`}
       ${besideAnswers(outage.cause === "missing" && outage.answers, html`<${Remedy} text=${remedy} lang=${remedy === outage.remedy ? "en" : state.language} isMinor=${headline().remedy} />`)}
       ${outage.notes.map((own) => note(withSubject(own, outage.subject), outage.subject))}
-      ${groups.rows.map((group) => guestGroup(group, outage.node))}
+      ${isPhone() && steps}
+      ${groups.rows.map((group, index) => guestGroup(group, index, outage.node))}
       ${groups.total > groups.rows.length && html`<button class="chip" onClick=${() => showGuests({ node: outage.node })}>${moreText(groups)}</button>`}
-      ${outage.steps && isCurrent() && html`<${DeadNodeSteps} ...${outage.steps} />`}
+      ${!isPhone() && steps}
       ${downGuests(t("Dependent guests, also down:"), outage.dependents)}
-      <${Folded} list=${others} tag="p" onPhone=${2} row=${(one) => note({ ...one, message: `${shownName(one.name)}: ${one.message}` })} />
+      <${Folded} list=${others} tag="p" onPhone=${2} row=${(one) => note({ ...one, isNamed: true }, one.name)} />
       <${Folded} list=${warnings} tag="p" onPhone=${2} row=${(text) => html`<p class="minor"><${Message} text=${text} /></p>`} />
     </div>
     <${WorkButton} step="reset" target=${outage.reset} />
@@ -177,5 +181,5 @@ export function ShortSummary({ site }) {
 // A note is written to follow the name in its row. Below a title, it needs that name again.
 function withSubject(own, subject) {
   const lacksSubject = subject && /^\p{Ll}/u.test(own.message);
-  return lacksSubject ? { ...own, message: `${shownName(subject)}: ${own.message}` } : own;
+  return { ...own, isNamed: lacksSubject };
 }

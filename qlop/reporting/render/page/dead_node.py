@@ -28,13 +28,13 @@ def steps_for(situation: Situation, problem: Problem) -> Fields | None:
             not guest.declared or awaits_adoption(guest.declared) for guest in stranded
         ),
         "was_restored": any(order.node == name and not order.is_noticed for order in moves),
-        "newer_data": first_rows(_with_newer_data(situation, name)),
+        "newer_data": first_rows(with_newer_data(situation, name)),
         "restore": restore_command(name).text,
         "failback": command("qlop", "failback", name).text,
     }
 
 
-def _with_newer_data(situation: Situation, node: NodeName) -> list[str]:
+def with_newer_data(situation: Situation, node: NodeName | None) -> list[str]:
     """Return the guests that run from a replica, and whose newest data the node's boot endangers."""
     starts = situation.status.protections.replica_starts.values()
     at_risk = (start for start in starts if node in start.better_on and start.protection)

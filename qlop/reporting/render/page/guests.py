@@ -25,6 +25,7 @@ from qlop.reporting.descriptions.order import subject_of
 from qlop.reporting.render import guest_checks, history
 from qlop.reporting.render.page import answers, guest_buttons, uptime
 from qlop.reporting.render.page.approvals import approval_rows, order_rows
+from qlop.reporting.render.page.shared_reasons import shared_reasons
 from qlop.reporting.render.plan import asked_about
 from qlop.reporting.render.status.guest_choice import SORT_VALUES, RowFilter, sorted_rows
 from qlop.reporting.render.status.guest_rows import (
@@ -65,10 +66,15 @@ class Filter:
         return all(word in text for word in self.search.casefold().split())
 
     def page_of(self, found: Sequence[T], row: Callable[[T], object]) -> Fields:
-        """Return the rows of the wanted page. If the list has become too short, its last page."""
-        first = max(0, min(self.first, len(found) - 1)) // GUESTS_SHOWN * GUESTS_SHOWN
-        rows = [row(one) for one in found[first : first + GUESTS_SHOWN]]
+        """Return the rows of the wanted page."""
+        first, on_page = self.cut(found)
+        rows = [*map(row, on_page)]
         return {"rows": rows, "total": len(found), "first": first, "step": GUESTS_SHOWN}
+
+    def cut(self, found: Sequence[T]) -> tuple[int, Sequence[T]]:
+        """Return the start and the items of the wanted page, or else those of the last page."""
+        first = max(0, min(self.first, len(found) - 1)) // GUESTS_SHOWN * GUESTS_SHOWN
+        return first, found[first : first + GUESTS_SHOWN]
 
 
 def by_urgency(situation: Situation) -> list[GuestRow]:
@@ -89,11 +95,20 @@ def guest_list(situation: Situation, rows: Sequence[GuestRow], wanted: Filter) -
         found = sorted_rows(found, column, is_descending=wanted.sort.startswith("-"))
     records = {guest.name: guest for guest in situation.records}
     released = released_vmids(situation.status)
-    page = wanted.page_of(
-        found, lambda row: _cells(situation, records[row.subject], row, released)
-    )
+    first, on_page = wanted.cut(found)
+    cells = [_cells(situation, records[row.subject], row, released) for row in on_page]
     tags = Counter(tag.lower() for row in rows for tag in row.tags or ())
-    return {**page, "tags": sorted(tag for tag, _ in tags.most_common(TAGS_OFFERED))}
+    return {
+        **table_of(cells, total=len(found)),
+        "first": first,
+        "step": GUESTS_SHOWN,
+        "tags": sorted(tag for tag, _ in tags.most_common(TAGS_OFFERED)),
+    }
+
+
+def table_of(rows: Sequence[Fields], *, total: int) -> Fields:
+    """Return a table with these of ``total`` rows."""
+    return {"rows": rows, "total": total, "reasons": shared_reasons(rows)}
 
 
 def _has_tag(row: GuestRow, wanted: str) -> bool:
@@ -142,6 +157,8 @@ def guest_view(view: View, situation: Situation, guest: GuestRecord) -> Fields:
             "waiting": held and {"changes": held.with_restart, "remedy": held.remedy},
             "answers": make("answers", lambda: answers.of_guest(situation, guest), []),
             "addresses": guest.addresses,
+            "is_silent": situation.is_current and guest.vmid in status.seen.silent,
+            "has_unlisted_disks": bool(guest.unlisted_bytes),
             "pve_url": _pve_url(view, guest),
             "snapshot": make("snapshot", lambda: guest_buttons.snapshot_target(guest), None),
             "reset": make(
@@ -229,6 +246,7 @@ def _cells(
         "tags": row.tags or (),
         "state": row.state,
         "verdict": _verdict(situation, declared) if declared else None,
+        "has_manifest": declared is not None,
         "is_released": is_released,
         "hold": held.reason if held and not is_settled else None,
         "why": "" if is_settled else short(row.reason, REASON_LENGTH_MAX),
@@ -242,7 +260,8 @@ def _cells(
 
 
 def _rounded(share: float | None) -> float | None:
-    return None if share is None else round(share, 3)
+    """Return a share with so many digits that its percentage is that of ``qlop guests``."""
+    return None if share is None else round(share, 6)
 
 
 def _fullest_cell(row: GuestRow) -> Fields | None:

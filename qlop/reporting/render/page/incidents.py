@@ -1,19 +1,23 @@
 """Group the outages by their causes, for the page and for notifications."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import field
+from dataclasses import field, replace
 
 from qlop.model.guest.guest import Power
 from qlop.model.guest.trouble import Trouble
+from qlop.model.ids import NodeName
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
 from qlop.model.status.guest_record import GuestRecord, GuestRecords
+from qlop.model.status.needs import Need
+from qlop.model.status.node_outage import offline_outage
 from qlop.model.status.outage import Cause, Outage, with_guests
 from qlop.model.status.problem import Problem
 from qlop.model.status.status import Status, SubjectStatus
 from qlop.model.value_class import value_class
 from qlop.model.verdict import held_in
 from qlop.reporting.problems import space
+from qlop.reporting.render.page import dead_node
 from qlop.reporting.render.status.situation import Situation
 
 _MAY_FOLLOW = frozenset({Cause.NOT_RUNNING, Cause.UNHEALTHY, Cause.HUNG})
@@ -30,11 +34,51 @@ class Incident:
     """The guests that need another guest of the incident, directly or through others."""
     warnings: list[Problem] = field(default_factory=list)
     """The warnings that end when the storage is back."""
+    is_boot: bool = False
+    """The node of the problem has booted, and the guests wait for their turn to start."""
 
 
 def incidents_of(situation: Situation) -> list[Incident]:
-    """Return the incidents of the page."""
-    return grouped(situation.status, situation.problems, situation.inputs)
+    """Return the incidents of the page.
+
+    A node that is off on purpose keeps its incident while it has guests that are down, or data
+    that its boot can overwrite.
+    """
+    status = situation.status
+    problems = [_with_accepted_outage(problem, status) for problem in situation.problems]
+    incidents = grouped(status, problems, situation.inputs)
+    return _with_boots([incident for incident in incidents if _is_shown(incident, situation)])
+
+
+def _with_accepted_outage(problem: Problem, status: Status) -> Problem:
+    """Return the problem of an accepted node with the outage that the acceptance has ended."""
+    if problem.accepted is None or problem.code != Cause.NODE_OFFLINE.value:
+        return problem
+    node = next(node for node in status.nodes if node.name == problem.node)
+    return replace(problem, outage=offline_outage(node, status))
+
+
+def _is_shown(incident: Incident, situation: Situation) -> bool:
+    problem = incident.problem
+    if problem.accepted is None or incident.guests:
+        return True
+    return bool(dead_node.with_newer_data(situation, problem.node))
+
+
+def _with_boots(incidents: Sequence[Incident]) -> list[Incident]:
+    """Return the incidents, with a single one for the guests that wait after the boot of a node."""
+    others: list[Incident] = []
+    boots: dict[NodeName | None, Incident] = {}
+    for incident in incidents:
+        problem = incident.problem
+        if problem.code != Cause.NOT_RUNNING.value or problem.need is not Need.WAITS:
+            others.append(incident)
+            continue
+        of_node = replace(problem, key=f"boot/{problem.node}", subjects=(), remedy="")
+        boot = boots.setdefault(problem.node, Incident(problem=of_node, is_boot=True))
+        boot.guests.append(problem.subject)
+        boot.dependents.extend(incident.dependents)
+    return [*others, *boots.values()]
 
 
 def grouped(

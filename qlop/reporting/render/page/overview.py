@@ -1,14 +1,16 @@
 """Describe the whole cluster for the first view of the page."""
 
 from collections import Counter, defaultdict
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
+from datetime import datetime
 from functools import cache, partial
 
 from qlop.features.dumps.show.dumps import summary_rows
 from qlop.features.gateways.show import gateways
 from qlop.features.software.show import patching
 from qlop.model.features.drain import DrainState, NodeDrain
+from qlop.model.guest.trouble import Trouble
 from qlop.model.ids import OrderId
 from qlop.model.messages.remedy import Remedy, command
 from qlop.model.observed.usage import StorageUsage
@@ -173,8 +175,9 @@ def _incident(situation: Situation, briefing: Briefing, incident: Incident) -> F
     )
     details = Remedy("For details: ", command("qlop", "explain", name), ".") if is_guest else ""
     groups = situation.by_remedy(guests) if outage else {"": guests}
-    followers = (*(() if outage else guests), *incident.dependents)
-    return {
+    followers = (*guests, *incident.dependents)
+    accepted = problem.accepted
+    shown: Fields = {
         "key": problem.key,
         "subject": name,
         "is_guest": is_guest,
@@ -183,11 +186,12 @@ def _incident(situation: Situation, briefing: Briefing, incident: Incident) -> F
         "detail": outage.detail if outage else problem.message,
         "remedy": problem.remedy or details,
         "steps": dead_node.steps_for(situation, problem),
-        "since": problem.since,
+        "since": problem.since or _stopped_with_node(records, guests),
+        "accepted": {"by": accepted.by, "reason": accepted.reason} if accepted else None,
         "reset": guest_buttons.hung_target(situation, name) if is_guest else None,
         "notes": notes_beside_outage(briefing, {name}) if outage else [],
         "notes_of_others": situation.folded(notes_beside_outage(briefing, {*followers})),
-        "risk": problem.risk if outage else "",
+        "risk": problem.risk if outage and not accepted else "",
         "answers": answers.of_names(situation, [name] if is_guest else []),
         "guests": first_rows(guests),
         "groups": first_rows(
@@ -196,6 +200,14 @@ def _incident(situation: Situation, briefing: Briefing, incident: Incident) -> F
         "warnings": situation.folded([one.message for one in incident.warnings]),
         "dependents": first_rows(incident.dependents),
     }
+    return {**shown, "cause": "node-booted", "detail": ""} if incident.is_boot else shown
+
+
+def _stopped_with_node(records: Iterable[GuestRecord], names: Collection[str]) -> datetime | None:
+    """Return when the first of these guests has stopped with its node, None if that is unknown."""
+    troubles = [guest.troubled for guest in records if guest.name in names and guest.troubled]
+    times = [troubled.since for troubled in troubles if troubled.trouble is Trouble.AFTER_NODE]
+    return min(times, default=None)
 
 
 def _totals(situation: Situation) -> Fields:

@@ -31,8 +31,7 @@ DONE_PERIODS: Final = {"": DONE_FOR, "3d": timedelta(days=3), "7d": timedelta(da
 NAMES_SHOWN = 3
 STEPS_SHOWN = 3
 CHOICES_MAX = 50
-"""So many subjects of a risk can be chosen in the dialog that accepts it."""
-_SEE_REASONS: Final = 'Open "Reasons, and what to do" under "Safe?", further down.'
+"""So many subjects of a risk can be chosen in the dialog that accepts it, until a list is opened."""
 
 
 def four_parts(situation: Situation, briefing: Briefing) -> Fields:
@@ -191,16 +190,20 @@ def _note(note: Note, row: Row, shown: Sequence[str]) -> Fields:
     """Return a note. A message with a command stays whole, so that the command works."""
     message = note.message if "`" in note.message else short(note.message, MESSAGE_LENGTH_MAX)
     names_subjects = note.risk or note.further_orders
+    subjects = row.names[: max(CHOICES_MAX, len(shown))] or (CLUSTER,)
+    is_in_reasons = note.remedy is SEE_COMMANDS
     return {
         "topic": note.topic,
         "hold": note.hold,
         "snapshot": guest_buttons.decision_target(note.snapshot),
         "message": message,
-        "remedy": [_SEE_REASONS] if note.remedy is SEE_COMMANDS else note.remedy.splitlines(),
+        "remedy": [] if is_in_reasons else note.remedy.splitlines(),
+        "is_in_reasons": is_in_reasons,
         "order": note.order and " ".join((note.order, *note.further_orders)),
         "risk": note.risk,
         "changed": shown if note.topic == "by-hand" else (),
-        "subjects": (row.names[:CHOICES_MAX] or (CLUSTER,)) if names_subjects else (),
+        "subjects": subjects if names_subjects else (),
+        "subjects_total": len(row.names),
     }
 
 

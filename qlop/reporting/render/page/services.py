@@ -20,6 +20,7 @@ from qlop.reporting.render.page.guests import (
     applies_to,
     backup_cell,
     guest_cells,
+    table_of,
 )
 from qlop.reporting.render.status.situation import (
     PROBLEMS,
@@ -115,10 +116,12 @@ def service_view(view: View, situation: Situation, name: ServiceName) -> Fields:
     cards = situation.parts.fields(
         {
             "uptime": lambda: uptime.of_service(view, situation, name),
-            "guests": lambda: first_rows(
-                guests,
-                lambda guest: guest_cells(situation, situation.records.of(guest)),
-                GUESTS_SHOWN,
+            "guests": lambda: table_of(
+                [
+                    guest_cells(situation, situation.records.of(guest))
+                    for guest in guests[:GUESTS_SHOWN]
+                ],
+                total=len(guests),
             ),
             "needs": lambda: related(sorted(service.depends_on)),
             "needed_by": lambda: related(users),
