@@ -11,7 +11,7 @@ from rich.progress import BarColumn, TaskID, TextColumn, TimeElapsedColumn
 from rich.progress import Progress as RichProgress
 
 from qlop.cli import terminal
-from qlop.cycle.controller.cycle import CycleResult
+from qlop.model.status.cycle_result import CycleResult
 from qlop.model.status.event import Event
 from qlop.model.text.line import Span, Tone, line
 from qlop.model.times.local_time import utc_clock_text

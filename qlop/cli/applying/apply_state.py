@@ -4,12 +4,12 @@ from collections.abc import Collection
 from datetime import timedelta
 from enum import Enum
 
-from qlop.cycle.controller.cycle import CycleResult
 from qlop.model.action.action_id import action_name
 from qlop.model.guest.build_mark import template_in_name
 from qlop.model.hold_table import TEMPORARY_HOLDS
 from qlop.model.ids import SubjectId
 from qlop.model.messages.finding import Severity
+from qlop.model.status.cycle_result import CycleResult
 from qlop.model.status.status import ObjectStatus, SubjectStatus
 from qlop.model.subject import IN_GUEST_KINDS, SubjectKind, parse_subject
 from qlop.model.verdict import Hold, held_in

@@ -8,7 +8,6 @@ from qlop.adapters.pve.http.client import ProxmoxerApi
 from qlop.adapters.pve.parsers import parse
 from qlop.adapters.pve.reads import api_reads
 from qlop.adapters.settings.settings import Settings
-from qlop.cli import read_cluster
 from qlop.cli.doctor import token
 from qlop.model.cluster.privileges import Feature
 from qlop.model.desired.state import Desired, FileSource
@@ -49,7 +48,10 @@ async def problems(
 
     Without ``features``, return what they lack for any image.
     """
-    observed = observed or await read_cluster.read_site(settings, None)
+    if observed is None:
+        from qlop.cli import read_cluster
+
+        observed = await read_cluster.read_site(settings, None)
     with contextlib.closing(ProxmoxerApi(settings.api)) as api:
         version = await api_reads.ask(api, read_calls.version(), parse.parse_version)
         if isinstance(version, Unknown):

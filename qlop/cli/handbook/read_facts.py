@@ -15,13 +15,11 @@ from qlop.adapters.pve.parsers.parse import parse_accounts
 from qlop.adapters.pve.reads import api_reads
 from qlop.adapters.settings.reporting import WebSettings
 from qlop.adapters.settings.settings import Settings
-from qlop.cli import daemon_client, read_guests
+from qlop.cli import daemon_client, daemon_cycle
 from qlop.cli.daemon_client import DaemonReply, Refusal
 from qlop.cli.handbook import read_month
 from qlop.cli.terminal import CommandError
 from qlop.cycle.command_rules import handbook
-from qlop.cycle.controller.cycle import CycleResult
-from qlop.cycle.controller.prediction.preview import problem_of
 from qlop.daemon.web.authorization import Right
 from qlop.daemon.web.tokens import Tokens
 from qlop.model.ids import VmId
@@ -29,12 +27,14 @@ from qlop.model.observed.account import Account
 from qlop.model.observed.usage import FileSystem
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Unknown
+from qlop.model.status.cycle_result import CycleResult, problem_of
 from qlop.model.status.guest_record import GuestRecord, GuestRecords
 from qlop.model.status.status import Status
 from qlop.model.text.json_value import documents_in
 from qlop.ports import PveApi
 from qlop.reporting.render.handbook.facts import Facts, Privileges
 from qlop.reporting.render.handbook.period import Period
+from qlop.watch.oversight.run import snapshots
 
 
 def read(settings: Settings, month: Period | date | None = None) -> Facts:
@@ -43,13 +43,7 @@ def read(settings: Settings, month: Period | date | None = None) -> Facts:
     Raises:
         CommandError: if the manifests have errors, or the list of guests can't be read.
     """
-    result = read_guests.read(
-        settings,
-        check=_check,
-        ask=lambda _: Questions(archives=True, reused_vmids=True),
-        needs_risks=lambda _: True,
-        snapshots_of=lambda seen: seen.status.guests,
-    )
+    result = _read_cluster(settings)
     _check(result)
     inputs = result.inputs
     assert inputs is not None, "the check has found a plan"
@@ -75,6 +69,27 @@ def read(settings: Settings, month: Period | date | None = None) -> Facts:
     if vmids := [have.vmid for have in facts.patient_guests]:
         return replace(facts, privileges=asyncio.run(_privileges(settings, vmids)))
     return facts
+
+
+def _read_cluster(settings: Settings) -> CycleResult:
+    seen = daemon_cycle.take(settings)
+    if seen is not None and (inputs := handbook.with_judged_backups(seen)):
+        status = asyncio.run(_with_snapshots(settings, seen.status))
+        return replace(seen, inputs=inputs, status=status)
+    from qlop.cli import read_guests
+
+    return read_guests.read(
+        settings,
+        check=_check,
+        ask=lambda _: Questions(archives=True, reused_vmids=True),
+        needs_risks=lambda _: True,
+        snapshots_of=lambda seen: seen.status.guests,
+    )
+
+
+async def _with_snapshots(settings: Settings, status: Status) -> Status:
+    with contextlib.closing(ProxmoxerApi(settings.api)) as api:
+        return await snapshots.read_into(api, status, status.guests)
 
 
 def _records(status: Status, reply: DaemonReply | Refusal | None) -> list[GuestRecord]:

@@ -9,11 +9,11 @@ from qlop.adapters.pve.http.client import ProxmoxerApi
 from qlop.adapters.pve.parsers import parse_members, parse_site
 from qlop.adapters.pve.reads import api_reads
 from qlop.adapters.settings.settings import Settings
-from qlop.cli import read_cluster
+from qlop.cli import daemon_cycle, own_answers
 from qlop.cli.terminal import CommandError
 from qlop.cycle.controller.importing import import_selection
 from qlop.cycle.observer.usage_reader import UsageReader
-from qlop.model.addresses.reports import open_cards
+from qlop.model.addresses.reports import has_reported, open_cards
 from qlop.model.ids import NodeName
 from qlop.model.observed.state import Observed
 from qlop.model.reading import Known
@@ -33,17 +33,28 @@ class Offer:
     unread_nodes: tuple[NodeName, ...] = ()
 
 
-async def read(settings: Settings, *, asks_guests: bool = True) -> Offer:
+def read(settings: Settings, *, asks_guests: bool = True) -> Offer:
     """Return the cluster. With ``asks_guests``, it has the addresses that are set inside guests.
 
     Raises:
         CommandError: if its list of guests is not complete.
     """
-    observed = await read_cluster.read_site(settings, None)
+    if seen := daemon_cycle.take(settings):
+        seen = own_answers.added_to(seen, settings, own_answers.site)
+        assert seen.inputs is not None, "the daemon has read the cluster"
+        observed = seen.inputs.observed
+    else:
+        from qlop.cli import read_cluster
+
+        observed = asyncio.run(read_cluster.read_site(settings, None))
     if problem := import_selection.incomplete_reason(observed):
         raise CommandError(
             f"Nothing was written: {problem}.", "\n".join([*observed.gaps, "See: qlop doctor"])
         )
+    return asyncio.run(_offer(settings, observed, asks_guests=asks_guests))
+
+
+async def _offer(settings: Settings, observed: Observed, *, asks_guests: bool) -> Offer:
     nodes = [node for node in sorted(observed.nodes) if observed.is_online(node)]
     with contextlib.closing(ProxmoxerApi(settings.api)) as api:
         members = await api_reads.ask(
@@ -71,8 +82,12 @@ async def read(settings: Settings, *, asks_guests: bool = True) -> Offer:
 async def _with_reports(api: ProxmoxerApi, observed: Observed) -> Observed:
     reader = UsageReader(api, SystemClock())
     reader.addresses.follow(observed)
-    vmids = frozenset(vmid for vmid, one in observed.guests.items() if open_cards(one, observed))
+    unknown = (guest for guest in observed.guests.values() if not has_reported(guest, observed))
+    vmids = frozenset(guest.vmid for guest in unknown if open_cards(guest, observed))
     try:
-        return await reader.with_addresses(observed, vmids)
+        usage = (await reader.with_addresses(observed, vmids)).usage
     finally:
         await reader.addresses.close()
+    return replace(
+        observed, usage=replace(usage, addresses={**observed.usage.addresses, **usage.addresses})
+    )

@@ -97,7 +97,7 @@ class Site:
 
     def draft(self, name: str, wishes: Wishes, beside: ObservedGuest) -> Spec:
         """Return the ``spec`` of a new VM without backups, in the network of another guest."""
-        offer = asyncio.run(read_offer.read(self.settings))
+        offer = read_offer.read(self.settings)
         checks.check_name(name, self.manifests.loaded, offer.observed)
         nics = beside.config.value.nics if isinstance(beside.config, Known) else {}
         nic = nics[min(nics)].properties if nics else {}

@@ -7,16 +7,15 @@ from typing import Annotated
 import typer
 
 from qlop.adapters.settings.settings import Settings
-from qlop.cli import arguments, read_cluster, terminal
-from qlop.cli.recovery import journal_record
+from qlop.cli import arguments, terminal
 from qlop.cycle.command_rules import new_identity
 from qlop.cycle.controller import guest_in_use, restore_orders
-from qlop.cycle.controller.cycle import CycleResult
 from qlop.cycle.controller.restore_orders import Ignored
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import ObservedBackup
 from qlop.model.plan.questions import NONE
+from qlop.model.status.cycle_result import CycleResult
 from qlop.model.text.duration import age_text
 from qlop.model.text.line import Span, Tone, line
 from qlop.model.times.local_time import utc_text
@@ -54,6 +53,9 @@ def read(
         CommandError: if there is none, or the cluster could not be read.
         typer.BadParameter: if ``at`` is not a time.
     """
+    from qlop.cli import read_cluster
+    from qlop.cli.recovery import journal_record
+
     until = None if at is None else arguments.parse_time("--at", at)
     more = new_identity.QUESTIONS if is_swap else NONE
 
@@ -93,6 +95,8 @@ def guests_called(settings: Settings, name: str) -> tuple[CycleResult, list[Desi
     Raises:
         CommandError: if no manifest has this name, or the cluster could not be read.
     """
+    from qlop.cli import read_cluster
+
     seen, _ = read_cluster.read(settings)
     guest_in_use.check_cluster(seen, name)
     return seen, guests_in(seen, name)

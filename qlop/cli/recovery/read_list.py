@@ -1,20 +1,20 @@
 """Read all backups of the guest or service that a person names."""
 
-import functools
+from collections.abc import Callable
 from dataclasses import replace
+from functools import partial, reduce
 
 from qlop.adapters.settings.settings import Settings
-from qlop.cli import read_guests
+from qlop.cli import daemon_cycle, own_answers
 from qlop.cli.recovery import chosen_backup
 from qlop.cli.terminal import CommandError
-from qlop.cycle.controller.cycle import CycleResult
-from qlop.cycle.controller.prediction.preview import problem_of
 from qlop.features.backups.plan import backup_list, unmanaged_list
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.backups import GuestBackups
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.questions import Questions
+from qlop.model.status.cycle_result import CycleResult, problem_of
 from qlop.model.status.guest_names import AmbiguousNameError, resolve
 from qlop.model.status.guest_record import GuestRecords, awaits_adoption
 
@@ -37,16 +37,42 @@ def read(settings: Settings, name: str) -> tuple[CycleResult, list[GuestBackups]
             return unmanaged_list.questions(inputs, guest)
         check(seen)
         asked = (backup_list.questions(inputs, plan, want) for want in declared)
-        return functools.reduce(Questions.joined, asked)
+        return reduce(Questions.joined, asked)
 
-    seen = read_guests.read(
-        settings, check=check, ask=ask, needs_risks=lambda seen: _has_unmanaged(seen, declared)
-    )
+    if seen := daemon_cycle.take(settings, name):
+        check(seen)
+        seen = _with_backups(settings, seen, declared, ask)
+    if seen is None:
+        from qlop.cli import read_guests
+
+        seen = read_guests.read(
+            settings, check=check, ask=ask, needs_risks=lambda seen: _has_unmanaged(seen, declared)
+        )
     inputs, _ = _planned(seen)
     if guest := _unmanaged(seen, name):
         record = GuestRecords(seen.status).with_vmid(guest.vmid)
         return seen, [unmanaged_list.backups_of(inputs, guest, record.backup if record else None)]
     return seen, [_of_declared(seen, want) for want in declared]
+
+
+def _with_backups(
+    settings: Settings,
+    seen: CycleResult,
+    declared: list[DesiredGuest],
+    ask: Callable[[CycleResult], Questions],
+) -> CycleResult | None:
+    """Return a result of the daemon with new lists of backups, None if a list is missing."""
+    inputs, _ = _planned(seen)
+    read_lists = partial(own_answers.backup_lists, backup_list.to_search(inputs, declared))
+    seen = own_answers.added_to(seen, settings, read_lists)
+    while True:
+        inputs, _ = _planned(seen)
+        if inputs.observed.archives is None:
+            return None
+        unread = ask(seen).backup_contents.difference(inputs.observed.backup_contents)
+        if not unread:
+            return seen
+        seen = own_answers.added_to(seen, settings, partial(own_answers.backup_contents, unread))
 
 
 def _of_declared(seen: CycleResult, want: DesiredGuest) -> GuestBackups:

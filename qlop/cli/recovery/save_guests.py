@@ -3,15 +3,21 @@
 from collections.abc import Sequence
 from datetime import timedelta
 
-from qlop.cli import by_tag, fresh_manifests, options, order_options, read_cluster, terminal
+from qlop.cli import (
+    by_tag,
+    daemon_cycle,
+    fresh_manifests,
+    options,
+    order_options,
+    own_answers,
+    terminal,
+)
 from qlop.cli.order_options import OrderOptions
 from qlop.cli.recovery import chosen_backup
 from qlop.cli.terminal import CommandError
 from qlop.cycle.command_rules import order_check
 from qlop.cycle.command_rules.tally import Result, Tally
 from qlop.cycle.controller import guest_in_use, restore_orders
-from qlop.cycle.controller.cycle import CycleResult
-from qlop.cycle.controller.prediction.preview import problem_of
 from qlop.features.backups.plan import paused_container
 from qlop.model.archives import backup_job
 from qlop.model.desired.state import DesiredGuest
@@ -25,6 +31,7 @@ from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.orders.orders import BackUp
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
+from qlop.model.status.cycle_result import CycleResult, problem_of
 from qlop.model.subject import SubjectKind
 from qlop.model.times.schedule import cron_line
 from qlop.reporting.render.status.guest_rows import GuestRow
@@ -41,7 +48,7 @@ def orders_for(name: str, storage: str, given: OrderOptions) -> list[BackUp]:
     Raises:
         CommandError: if a guest can't be backed up there now.
     """
-    seen = _read(given)
+    seen = _read(given, name)
     orders = [_order(seen, want, storage, given) for want in chosen_backup.guests_in(seen, name)]
     _tell_of_mode(seen, orders)
     return orders
@@ -89,13 +96,15 @@ def _tell_of_mode(seen: CycleResult, orders: Sequence[BackUp]) -> None:
         )
 
 
-def _read(given: OrderOptions) -> CycleResult:
-    fresh_manifests.refresh(options.socket_of(given.config, given.overrides))
-    seen = read_cluster.read_more(
-        options.settings_of(given.config, given.overrides),
-        _check,
-        lambda _: Questions(archives=True, objects=frozenset({SubjectKind.BACKUP_JOB})),
-    )
+def _read(given: OrderOptions, name: str = "") -> CycleResult:
+    settings = options.settings_of(given.config, given.overrides)
+    if seen := daemon_cycle.take(settings, name):  # It has the lists if a manifest needs them.
+        return own_answers.added_to(seen, settings, own_answers.backup_jobs)
+    from qlop.cli import read_cluster
+
+    fresh_manifests.refresh(settings.socket_file)
+    asked = Questions(archives=True, objects=frozenset({SubjectKind.BACKUP_JOB}))
+    seen = read_cluster.read_more(settings, _check, lambda _: asked)
     _check(seen)
     return seen
 

@@ -1,14 +1,34 @@
 """Decide which guests and backups the handbook counts."""
 
 from collections.abc import Mapping
+from dataclasses import replace
 
 from qlop.features.backups.plan import backup_list, holdings
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.reading import Known
+from qlop.model.status.cycle_result import CycleResult
 from qlop.reporting.render.handbook.facts import Facts
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.data.judged_backup import by_hardware
+
+
+def with_judged_backups(seen: CycleResult) -> PlanInput | None:
+    """Return the input of a daemon with its backups. None while it still lists or opens them."""
+    assert seen.inputs is not None, "the daemon has read the cluster"
+    observed = seen.inputs.observed
+    if (lists := observed.listed_backups) is None:
+        return None
+    for guest in observed.guests.values():
+        for storage in lists.on_storage:
+            backups = lists.of(guest.vmid, guest.kind, storage)
+            if not isinstance(backups, Known):
+                return None
+            usable = [backup.volume for backup in backups.value if backup.is_usable]
+            if usable and not guest.template and usable[-1] not in (observed.opened_backups or ()):
+                return None
+    return replace(seen.inputs, observed=replace(observed, archives=lists))
 
 
 def managed(inputs: PlanInput) -> dict[GuestName, ObservedGuest]:

@@ -1,10 +1,9 @@
 """Find the guest that a command means. If there is none, say why, and what to do next."""
 
-from qlop.cycle.controller.cycle import CycleResult
-from qlop.cycle.controller.prediction.preview import problem_of
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.messages.command_error import CommandError
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.status.cycle_result import CycleResult, problem_of
 from qlop.model.status.outage import offline_remedy
 from qlop.model.verdict import Hold, held_in
 from qlop.rules.builder.plan_builder import PlanBuilder

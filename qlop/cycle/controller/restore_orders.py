@@ -6,8 +6,6 @@ from datetime import datetime
 from enum import Enum, auto
 
 from qlop.cycle.controller import guest_in_use
-from qlop.cycle.controller.cycle import CycleResult
-from qlop.cycle.controller.prediction.preview import problem_of
 from qlop.model.desired.source_name import may_return_to
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.purpose import Purpose, service_of_copy
@@ -20,6 +18,7 @@ from qlop.model.orders.orders import Head, MakeCopy, Restore, UndoRestore
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Unknown
+from qlop.model.status.cycle_result import CycleResult, problem_of
 from qlop.model.status.view import OfferedRestore
 from qlop.model.times.local_time import utc_text
 from qlop.model.value_class import value_class

@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 from collections.abc import Awaitable, Callable, Sequence
+from datetime import datetime
 
 from aiohttp import web
 
@@ -13,12 +14,12 @@ from qlop.model.messages.finding import Finding
 from qlop.model.reading import Known
 from qlop.model.status.cycle_result import CycleResult, problem_of
 from qlop.model.status.guest_names import AmbiguousNameError
-from qlop.model.status.view import View
+from qlop.model.status.view import Control, View
 from qlop.version import full_version
 
 CYCLE_S = 5.0
 """A command that would wait longer for a cycle is faster if it reads the cluster itself."""
-POLL_S = 0.01
+POLL_S = 0.02
 
 
 def add_route(
@@ -42,18 +43,23 @@ def add_route(
         asked_at = control.view().now
         if await refresh():
             return text_answer("The daemon lacks the newest manifests.\n", 409)
-        for _ in range(round(CYCLE_S / POLL_S)):
-            view = control.view()
-            if view.inputs is None or view.inputs.now >= asked_at:
-                break
-            await asyncio.sleep(POLL_S)
-
-        result = _whole_result(view)
-        if result is None or result.status.at < asked_at:
+        view = await _after_cycle(control, asked_at)
+        result = _whole_result(view) if view is not None else None
+        if result is None:
             return text_answer("The daemon has not just read the whole cluster.\n", 409)
         return web.Response(body=await asyncio.to_thread(cycle_transfer.pack, result))
 
     application.router.add_post("/cycle", answer)
+
+
+async def _after_cycle(control: Control, since: datetime) -> View | None:
+    """Return the view with a cycle that has begun since then, None if that takes too long."""
+    for _ in range(round(CYCLE_S / POLL_S)):
+        view = control.view()
+        if view.status is not None and view.status.at >= since:
+            return view
+        await asyncio.sleep(POLL_S)
+    return None
 
 
 def _whole_result(view: View) -> CycleResult | None:

@@ -37,10 +37,11 @@ def unpack(content: bytes) -> CycleResult:
 
 class _Packer(pickle.Pickler):
     @override
-    def reducer_override(self, obj: object) -> object:
+    def reducer_override(self, obj: object) -> tuple[type, tuple[object]]:
+        """Write plain dictionaries. Some mappings are filled on first use, outside the model."""
         if isinstance(obj, Mapping) and not type(obj).__module__.startswith(_MODEL):
             return dict, ([*obj.items()],)
-        return NotImplemented
+        return NotImplemented  # type: ignore[no-any-return]  # Pickle writes it as usual.
 
 
 class _Unpacker(pickle.Unpickler):

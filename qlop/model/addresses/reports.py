@@ -51,6 +51,12 @@ def current(guest: ObservedGuest, observed: Observed) -> AddressReport | None:
     return report if report and observed.taken_at - report.at <= REPORT_AGE_MAX else None
 
 
+def has_reported(guest: ObservedGuest, observed: Observed) -> bool:
+    """Return whether the last report of a guest is recent, and the guest has not changed since."""
+    report = current(guest, observed)
+    return report is not None and not report.is_outdated
+
+
 def claims(guest: ObservedGuest, observed: Observed) -> Iterator[AddressClaim]:
     """Yield the own addresses that a guest has lately reported on its connected cards."""
     if report := current(guest, observed):

@@ -119,6 +119,11 @@ class Archives:
     idle_nodes: frozenset[NodeName] = frozenset()
     """The nodes that have no backup job left to run, and whose last backups are in the lists."""
 
+    @property
+    def is_whole(self) -> bool:
+        """Return whether each storage has listed all its backups."""
+        return all(isinstance(listed, Known) for listed in self.on_storage.values())
+
     def of(
         self, vmid: VmId, kind: GuestKind | None, storage: StorageId
     ) -> Reading[tuple[Archive, ...]]:

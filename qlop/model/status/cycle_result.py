@@ -28,8 +28,8 @@ class CycleResult:
 def problem_of(result: CycleResult) -> str:
     """Return why there is no plan, or why it may be wrong. Empty if the plan is valid."""
     if result.plan is None or result.inputs is None:
-        errors = [one for one in result.status.findings if one.severity is Severity.ERROR]
-        cause = [str(part) for one in errors[:1] for part in (one.origin, one.text) if part]
+        errors = [found for found in result.status.findings if found.severity is Severity.ERROR]
+        cause = [str(part) for error in errors[:1] for part in (error.origin, error.text) if part]
         return ": ".join([result.status.stalled or "no plan could be made", *cause])
     if any(finding.severity is Severity.ERROR for finding in result.status.findings):
         return "the manifests have errors"

@@ -13,6 +13,7 @@ from qlop.model.text.line import line
 
 if TYPE_CHECKING:
     from qlop.cli.new.read_offer import Offer
+    from qlop.manifest.load import Loaded
     from qlop.model.desired.manifest_files import SourceTree
 
 Name = Annotated[str, typer.Argument(help="Name of the service and of its guest.")]
@@ -42,8 +43,6 @@ def new(
     A running daemon creates the guest at once. Without a daemon, run `qlop apply`. If your
     manifests are in git, run this command in your clone, and then commit and push the file.
     """
-    import asyncio
-
     from qlop.cli import copy_refresh
     from qlop.cli.new import (
         addresses,
@@ -84,18 +83,18 @@ def new(
             )
         return options.CONVERGED
     path = str(folders.folder_of(root, directory) / f"{name}.yaml")
-    tree = _manifests(root, wishes)
+    tree, loaded = _manifests(root, wishes)
     may_be_fixed = wishes.address != "dhcp" and bool(
         wishes.address or Dialog(says_yes=yes).can_ask
     )
-    offer = asyncio.run(read_offer.read(settings, asks_guests=may_be_fixed))
-    texts = _cluster_file(tree, offer, may_write=settings.keep.write)
+    offer = read_offer.read(settings, asks_guests=may_be_fixed)
+    texts = _cluster_file(loaded, offer, may_write=settings.keep.write)
     if texts and settings.git is not None and directory is None:
         raise CommandError(
             f"{root} has no Cluster document, so it may be another repository.",
             f"If it is the right one, give its directory: qlop new {name} {root}",
         )
-    loaded = load(tree.with_files(texts))
+    loaded = load(tree.with_files(texts), loaded)
     checks.check_name(name, loaded, offer.observed)
     folders.check_new(*(root / one for one in (*texts, path)))
     draft = Draft(
@@ -155,26 +154,27 @@ def _check_usage(name: str, wishes: Wishes, *, dry_run: bool) -> None:
         )
 
 
-def _manifests(root: Path, wishes: Wishes) -> SourceTree:
+def _manifests(root: Path, wishes: Wishes) -> tuple[SourceTree, Loaded]:
     from qlop.cli.commands.ownership import import_
+    from qlop.manifest.load import load
     from qlop.reporting.render.finding import findings_lines
 
     tree = import_.existing_manifests(root)
-    if errors := import_.manifest_errors(tree, wishes.profile or ()):
+    loaded = load(tree)
+    if errors := import_.manifest_errors(tree, wishes.profile or (), loaded):
         terminal.show_on_stderr(findings_lines(errors))
         raise CommandError("Nothing was written. Correct these errors first.")
-    return tree
+    return tree, loaded
 
 
-def _cluster_file(tree: SourceTree, offer: Offer, *, may_write: bool) -> dict[str, str]:
+def _cluster_file(loaded: Loaded, offer: Offer, *, may_write: bool) -> dict[str, str]:
     """Return a file with the Cluster document, if the manifests have none."""
     from qlop.cli.commands.ownership.import_ import DEFAULT_CLUSTER
     from qlop.cycle.controller.importing.import_files import CLUSTER_FILE
     from qlop.manifest.export import write_manifests
-    from qlop.manifest.load import load
     from qlop.model.ids import ClusterName
 
-    if write_manifests.cluster_name(load(tree)):
+    if write_manifests.cluster_name(loaded):
         return {}
     name = ClusterName(offer.name.lower() or DEFAULT_CLUSTER)
     text = write_manifests.cluster_text(name, offer.observed, may_write=may_write)

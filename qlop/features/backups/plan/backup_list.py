@@ -1,13 +1,14 @@
 """List all backups of a guest, and say of each whether it counts."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 
-from qlop.model.archives.archives import Archive
+from qlop.model.archives.archives import Archive, guest_name_in
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.backups import GuestBackups, ListedBackup
 from qlop.model.features.restore_tests import RestoreTested
 from qlop.model.ids import StorageId
+from qlop.model.observed.state import name_in
 from qlop.model.plan import copy_checks
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.questions import Questions
@@ -83,6 +84,23 @@ def questions(inputs: PlanInput, plan: Plan, want: DesiredGuest) -> Questions:
     default = next((one for one in usable if one.counts), None)
     volumes = frozenset(one.backup.volume for one in usable if one.doubt or one is default)
     return Questions(archives=True, vmid_uses=True, archived=True, backup_contents=volumes)
+
+
+def to_search(inputs: PlanInput, wants: Sequence[DesiredGuest]) -> Callable[[Archive], bool]:
+    """Return whether a backup may be of a guest of these replicas that the journal does not know.
+
+    While they exist, that is ruled out for the VMID of a guest which PVE has never freed, unless
+    the notes say otherwise.
+    """
+    observed = inputs.observed
+    owned = PlanBuilder(inputs).ownership.owned
+    reused = observed.reused_vmids
+    if not isinstance(reused, Known) or any(want.replica not in owned for want in wants):
+        return lambda _: True
+    never_freed = observed.guests.keys() - reused.value.keys()
+    names = {want.name for want in wants} | {name_in(want.options) for want in wants}
+    names.discard("")
+    return lambda backup: backup.vmid not in never_freed or guest_name_in(backup.notes) in names
 
 
 def backups_of(inputs: PlanInput, plan: Plan, want: DesiredGuest) -> GuestBackups:

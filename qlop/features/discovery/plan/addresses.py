@@ -16,6 +16,7 @@ from qlop.model.guest.guest import GuestKind
 from qlop.model.ids import VmId
 from qlop.model.messages.command_error import CommandError
 from qlop.model.messages.text import sentence, short
+from qlop.model.observed.address_report import AddressReport
 from qlop.model.reading import Known, Unknown
 
 Reported = Known[tuple[ReportedAddress, ...]] | Unknown
@@ -92,6 +93,22 @@ class SiteAddresses:
             [other.card for other in same if other.card] or candidate.connected or candidate.cards
         )
         return stated_address(text, cards, (other.guest for other in self.guests.values()))
+
+    def may_be_shared(
+        self, tried: Collection[Candidate], stated: str, earlier: Mapping[VmId, AddressReport]
+    ) -> bool:
+        """Return whether another guest may have an address of these, also by an earlier report."""
+        vmids = {candidate.guest.vmid for candidate in tried}
+        own = {stated.partition("/")[0]}
+        of_others: set[str] = set()
+        for vmid, candidate in self.guests.items():
+            addresses = own if vmid in vmids else of_others
+            addresses |= {candidate.fixed, *(card.fixed for card in candidate.cards)}
+            places = placed(candidate.cards, self._reported(candidate))
+            addresses |= {place.reported.address for place in places}
+            if report := earlier.get(vmid):
+                addresses |= {entry.address for entry in (*report.addresses, *report.possible)}
+        return bool((own & of_others) - {""})
 
     def _reported(self, one: Candidate) -> tuple[ReportedAddress, ...]:
         reading = self.reported.get(one.guest.vmid)

@@ -5,6 +5,7 @@ from collections.abc import Collection, Iterable, Mapping
 from qlop.model.addresses import copies
 from qlop.model.addresses.cards import Card, cards_of, first_fixed, has_devices
 from qlop.model.addresses.guest_addresses import present_address
+from qlop.model.addresses.reports import has_reported
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.discovery import Identity
 from qlop.model.guest.checks_file import CHECKS_FILE, ChecksEntry
@@ -13,7 +14,7 @@ from qlop.model.guest.purpose import purpose_of
 from qlop.model.ids import VmId
 from qlop.model.messages.command_error import CommandError
 from qlop.model.observed.listed_checks import guests_of
-from qlop.model.observed.state import ObservedGuest
+from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Known
 from qlop.model.status.guest_names import AmbiguousNameError, resolve
@@ -206,6 +207,14 @@ def to_ask(tried: Collection[Candidate], guests: Mapping[VmId, Candidate]) -> li
     ]
     near = [candidate for candidate in others if _reaches(candidate, networks)]
     return [candidate.guest for candidate in (*own, *near[:NEIGHBOURS_MAX])]
+
+
+def known_neighbours(
+    asked: Collection[ObservedGuest], tried: Collection[Candidate], observed: Observed
+) -> list[ObservedGuest]:
+    """Return those of ``to_ask`` that are not tried, and have lately reported their addresses."""
+    own = {candidate.guest.vmid for candidate in tried}
+    return [guest for guest in asked if guest.vmid not in own and has_reported(guest, observed)]
 
 
 def _reaches(candidate: Candidate, networks: Collection[tuple[str, str]]) -> bool:

@@ -105,7 +105,7 @@ class Steps:
             tried = [one for group in groups for one in group if not one.why_not_tried]
             scope = targets.scope_of(
                 groups,
-                await _addresses(site, guests, candidates.to_ask(tried, guests)),
+                await _addresses(site, guests, tried, request.address),
                 site.inputs,
                 request=request,
                 entries=entries,
@@ -216,7 +216,7 @@ class Steps:
 
 
 async def _addresses(
-    site: Site, guests: Mapping[VmId, Candidate], asked: Sequence[ObservedGuest]
+    site: Site, guests: Mapping[VmId, Candidate], tried: Sequence[Candidate], stated: str
 ) -> SiteAddresses:
     of_nodes = await NodeAddresses(site.api, site.clock).read()
     if not isinstance(of_nodes, Known):
@@ -237,8 +237,15 @@ async def _addresses(
             return guest.vmid, Unknown((is_vm and _OF_AGENTS.get(error.kind)) or str(error))
         return guest.vmid, found
 
-    reported = dict(await asyncio.gather(*map(read, asked)))
-    return SiteAddresses(guests=guests, reported=reported, of_nodes=of_nodes.value)
+    # The daemon knows the addresses of most neighbours. They are asked only if one may be in the way.
+    observed = site.inputs.observed
+    asked = candidates.to_ask(tried, guests)
+    known = candidates.known_neighbours(asked, tried, observed)
+    reported = dict(await asyncio.gather(*(read(guest) for guest in asked if guest not in known)))
+    found = SiteAddresses(guests=guests, reported=reported, of_nodes=of_nodes.value)
+    if found.may_be_shared(tried, stated, observed.usage.addresses):
+        found = replace(found, reported=reported | dict(await asyncio.gather(*map(read, known))))
+    return found
 
 
 def _taken(probed: Probed | None, names: Sequence[str]) -> list[Proposal]:

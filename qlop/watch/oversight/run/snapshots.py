@@ -1,5 +1,6 @@
 """Read the snapshots of all guests for people. No plan sees these lists."""
 
+import asyncio
 from collections import deque
 from collections.abc import Collection, Mapping
 from dataclasses import replace
@@ -8,7 +9,7 @@ from datetime import timedelta
 from qlop.adapters.pve.calls import read_calls
 from qlop.adapters.pve.parsers import parse_config
 from qlop.adapters.pve.reads import api_reads
-from qlop.model.ids import VmId
+from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.state import ObservedGuest, ObservedSnapshot
 from qlop.model.reading import Known, Unknown
 from qlop.model.status.status import Status
@@ -30,18 +31,21 @@ async def read(api: PveApi, guest: ObservedGuest) -> Known[Snapshots] | Unknown:
 
 
 async def read_into(api: PveApi, status: Status, vmids: Collection[VmId]) -> Status:
-    """Return the status of a command with the snapshots of some guests."""
-    lists = {}
-    silent_nodes = set()
-    for vmid in vmids:
-        guest = status.guests.get(vmid)
-        if guest is None or not isinstance(guest.config, Known) or guest.node in silent_nodes:
-            continue
-        answer = await read(api, guest)
-        if isinstance(answer, Known):
-            lists[vmid] = answer.value
-        else:  # Each further guest of this node could take a whole timeout.
-            silent_nodes.add(guest.node)
+    """Return the status of a command with the snapshots of some guests, if it lacks them."""
+    lists = dict(status.snapshots)
+    of_node: dict[NodeName, list[ObservedGuest]] = {}
+    for guest in filter(None, map(status.guests.get, vmids)):
+        if isinstance(guest.config, Known) and guest.vmid not in lists:
+            of_node.setdefault(guest.node, []).append(guest)
+
+    async def read_node(guests: list[ObservedGuest]) -> None:
+        for guest in guests:
+            answer = await read(api, guest)
+            if isinstance(answer, Unknown):
+                return  # Each further guest of this node could take a whole timeout.
+            lists[guest.vmid] = answer.value
+
+    await asyncio.gather(*map(read_node, of_node.values()))
     return replace(status, snapshots=lists)
 
 

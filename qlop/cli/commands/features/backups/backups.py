@@ -54,8 +54,8 @@ def _require_check(socket: Path) -> None:
 def _list(name: str, config: Path | None, overrides: list[str] | None, *, as_json: bool) -> int:
     """Read and show all backups of a guest or service. The exit code is 1 if some may be missing."""
     from qlop.cli.recovery import read_list
-    from qlop.cycle.controller.prediction.preview import problem_of
     from qlop.features.backups.show.backups import list_lines
+    from qlop.model.status.cycle_result import problem_of
     from qlop.model.status.renamed_guests import labels_of
     from qlop.model.text.json_value import json_value
 

@@ -1,0 +1,211 @@
+"""Beside a daemon, commands take the guests from it, and give the same answers as without it."""
+
+import contextlib
+import json
+from dataclasses import replace
+
+import pytest
+
+from pvesim.cluster_spec import GuestSpec
+from qlop.cli import daemon_cycle, main, options
+from qlop.daemon.wiring import reading
+from tests.inherited.site import adopted, part
+
+pytestmark = [pytest.mark.real, pytest.mark.slow]  # Each runs a daemon in virtual time.
+
+CALLS_MAX = 30
+ABOUT_ONE_GUEST = (
+    "backups erp-app",
+    "backups 104",
+    "new shop --dry-run --yes --backup none --address 10.10.20.200/24 --vlan 20",
+    "discover erp-app --dry-run --yes",
+    "snapshot erp-app --for 1d --no-wait",
+    "backup wiki --storage nas --no-wait",
+)
+
+
+def with_neighbours(count):
+    """Return erp-app and wiki, and more VMs like erp-app. Their backups have no notes."""
+    spec = part("erp-app", "wiki")
+    card = next(guest for guest in spec.guests if guest.vmid == 104).config["net0"]
+    network = card.partition(",")[2]
+    config = {"agent": "1", "memory": "128", "scsi0": "nas:1", "net0": f"virtio,{network}"}
+    more = [
+        GuestSpec(vmid=vmid, node="pve1", running=True, config={"name": f"vm{vmid}", **config})
+        for vmid in range(200, 200 + count)
+    ]
+    job = {"schedule": "00:30", "storage": "nas", "mode": "snapshot", "all": "1"}
+    return replace(spec, guests=[*spec.guests, *more], backup_jobs={"nightly": job})
+
+
+@contextlib.contextmanager
+def counted_reads():
+    """Yield a list that gets the route of each read, of commands and of the daemon."""
+    client, routes = reading.ProxmoxerApi(), []
+    send = client.call
+
+    def counted(call):
+        routes.append(call.route)
+        return send(call)
+
+    client.call = counted
+    try:
+        yield routes
+    finally:
+        client.call = send
+
+
+def reads_of(site, command):
+    site.sleep_through(60)
+    with counted_reads() as routes:
+        assert main.outcome(command.split()) in {options.CONVERGED, options.HELD}
+    return routes
+
+
+def least_calls(site, command):
+    """Return the calls of the cheaper one of two runs. The daemon's slow rounds may meet one."""
+    return min(len(reads_of(site, command)) for _ in range(2))
+
+
+def reads_guests(routes):
+    """Return whether somebody has begun to read the cluster, as a command does without a daemon."""
+    return routes.count("/version") > 0 and "/cluster/resources" in routes
+
+
+def taken(site, name=""):
+    return daemon_cycle.take(options.settings_of(site.root / "qlop.yaml", None), name)
+
+
+def test_calls_of_a_command_about_one_guest_do_not_grow_with_the_cluster(tmp_path):
+    counts = {}
+    for neighbours in (2, 35):
+        (root := tmp_path / str(neighbours)).mkdir()
+        with adopted(root, spec=with_neighbours(neighbours)) as site:
+            site.sleep_through(900)
+            counts[neighbours] = {line: least_calls(site, line) for line in ABOUT_ONE_GUEST}
+
+    assert counts[35] == pytest.approx(counts[2], abs=2)
+    assert max(counts[35].values()) <= CALLS_MAX
+
+
+def test_answers_are_those_without_a_daemon(tmp_path):
+    def answers(site):
+        lines = ("backups erp-app --json", "backups wiki --json", "new shop --dry-run --yes")
+        return [site.type(f"qlop {line}") for line in lines]
+
+    with adopted(tmp_path, "erp-app", "wiki", "debian-12-cloud") as site:
+        site.type("qlop restore erp-app --swap --yes --wait")
+        site.sleep_through(900)
+        site.type("qlop backup erp-app --storage nas --wait")
+        assert taken(site) is not None
+        beside = answers(site)
+        site.stop_daemon()
+
+        assert beside == answers(site)
+
+
+def test_handbook_reads_no_guest_and_is_the_one_of_an_own_reading(tmp_path, monkeypatch):
+    with adopted(tmp_path, "erp-app", "wiki", "test") as site:
+        site.in_gui("erp-app", "POST", "/snapshot", snapname="vendor")
+        site.sleep_through(900)
+
+        routes = reads_of(site, "handbook")
+        beside = {file.name: file.read_text() for file in (site.clone / "handbook").iterdir()}
+        monkeypatch.setattr(daemon_cycle, "full_version", lambda: "0.1")
+        site.type("qlop handbook")
+        alone = {file.name: file.read_text() for file in (site.clone / "handbook").iterdir()}
+
+        assert not [route for route in routes if route.endswith(("/pending", "/snapshot"))]
+        assert "vendor" in beside["index.html"]
+        for name, text in alone.items():
+            assert beside[name].splitlines() == text.splitlines()
+
+
+def test_handbook_does_not_wait_for_a_daemon_that_has_not_opened_the_backups(tmp_path):
+    with adopted(tmp_path, "erp-app") as site:
+        site.stop_daemon()
+        site.do("fault slow route='GET */extractconfig' seconds=20 times=1")
+        site.start_daemon()
+        assert taken(site) is not None
+
+        with counted_reads() as routes:
+            site.type("qlop handbook")
+
+        assert reads_guests(routes)
+
+
+def test_list_has_a_backup_that_the_daemon_has_not_seen(tmp_path):
+    with adopted(tmp_path, "erp-app") as site:
+        (before,) = json.loads(site.type("qlop backups erp-app --json"))
+        site.do("backup 104 nas")
+
+        (after,) = json.loads(site.type("qlop backups erp-app --json"))
+
+        assert len(after["backups"]) == len(before["backups"]) + 1
+
+
+def test_storage_that_does_not_answer_is_named(tmp_path):
+    with adopted(tmp_path, "erp-app") as site:
+        site.do("fault 5xx route='GET */storage/nas/content' times=all")
+
+        shown = site.type("qlop backups erp-app", fails=True)
+
+        assert "Failed reads from PVE" in shown
+
+
+def test_named_container_is_read_again(tmp_path):
+    with adopted(tmp_path, "wiki") as site:
+        site.guest("wiki").config["memory"] = "777"
+
+        guest = taken(site, "wiki").inputs.observed.guests[121]
+
+        assert guest.config.value.options["memory"] == "777"
+
+
+@pytest.mark.parametrize(
+    "accidents",
+    [
+        pytest.param(["node pve3 down"], id="node-without-guests-is-offline"),
+        pytest.param(["fault 5xx route='GET /cluster/log' times=all"], id="changes-are-unknown"),
+        pytest.param(["fault 5xx route='GET /cluster/resources' times=all"], id="no-guests"),
+        pytest.param(["fault 5xx route='GET */pending' times=all"], id="guest-is-unread"),
+        pytest.param(["fault slow route='GET /cluster/tasks' seconds=8 times=all"], id="slow"),
+    ],
+)
+def test_command_takes_no_cycle_with_a_gap(tmp_path, accidents):
+    with adopted(tmp_path, "erp-app") as site:
+        assert taken(site, "erp-app") is not None
+        for accident in accidents:
+            site.do(accident, wait_s=60)
+
+        assert taken(site, "erp-app") is None
+
+
+def test_command_takes_no_cycle_with_older_manifests(tmp_path):
+    with adopted(tmp_path, "erp-app") as site:
+        site.manifest("erp-app").write_text("kind: [")
+        site.push("Make a typo")
+
+        assert taken(site) is None
+        assert "back up erp-app" in site.type("qlop backup erp-app --storage nas --no-wait")
+
+
+def test_command_takes_no_cycle_of_another_token_or_version(tmp_path, monkeypatch):
+    with adopted(tmp_path, "erp-app") as site:
+        other = options.settings_of(site.root / "qlop.yaml", ["api.token_id=other@pve!token"])
+        assert daemon_cycle.take(other) is None
+
+        monkeypatch.setattr(daemon_cycle, "full_version", lambda: "0.1")
+        assert taken(site) is None
+
+
+def test_discover_finds_the_neighbour_with_the_same_address(tmp_path):
+    with adopted(tmp_path, spec=with_neighbours(2)) as site:
+        site.sleep_through(900)
+        report = site.view().inputs.observed.usage.addresses[200]
+        site.do(f"guest 104 reports eth0 {report.addresses[0].address}/24")
+
+        with counted_reads() as routes:
+            site.type("qlop discover erp-app --dry-run --yes")
+
+        assert sum(route.endswith("network-get-interfaces") for route in routes) == 3
