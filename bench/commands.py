@@ -1,12 +1,14 @@
 """Measure the commands that people wait for, against proxctl and the start of a bare Python.
 
+The main comparison has a PVE with the real delay, the other one a PVE that answers at once.
 The cluster has running VMs. qlop imports and adopts them, and proxctl compares them with its own
 export. proxctl has no setting for a CA, so it does not verify the simulator's certificate.
 """
 
 import shutil
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -16,16 +18,45 @@ from pvesim.cluster_spec import DEFAULT_TOKEN
 
 PEERS = Path(sys.prefix) / "peers"
 """``scripts/setup --peers`` installs proxctl and ProxLB here."""
+CALL_S, WORKERS = 0.012, 3
+"""A real PVE needs so long for a configuration, and answers so many calls at the same time."""
+REAL, AT_ONCE = "real delay", "no delay"
+PEER_RATIO_MAX = 0.5
 _LINEAR = "linear: see adoption"
 _IN_SYNC = "nothing to do"
 
 
 def measure(guests: int = 300, rounds: int = 5) -> list[dict[str, Any]]:
-    """Return a row for each command, with the highest ratio that is wanted."""
+    """Return a row for each kind of PVE and each command, with the highest ratio that is wanted."""
+    return [
+        {**row(pve, ours, other), "wanted": wanted}
+        for pve in (REAL, AT_ONCE)
+        for ours, other, wanted in _pairs(pve, guests, rounds)
+    ]
+
+
+def row(pve: str, ours: Cost, other: Cost) -> dict[str, Any]:
+    """Return two costs as a row. A floor is the time that PVE's workers need for the calls."""
+    call_s = CALL_S / WORKERS if pve == REAL else 0.0
+    floors = {"floor_s": ours.calls * call_s, "its_floor_s": other.calls * call_s}
+    return {"pve": pve, **turns.row(ours, other), **floors}
+
+
+@contextmanager
+def served_vms(pve: str, guests: int) -> Iterator[serve.Served]:
+    """Serve running VMs, with the real delay or with none."""
     with serve.vms(guests) as served:
+        if pve == REAL:
+            served.share_workers(CALL_S, WORKERS)
+        yield served
+
+
+def _pairs(pve: str, guests: int, rounds: int) -> Iterator[tuple[Cost, Cost, float | str]]:
+    is_real = pve == REAL
+    with served_vms(pve, guests) as served:
         programs = Programs(served)
         ours, export = turns.in_turns(served, rounds, *import_jobs(programs, guests))
-        pairs: list[tuple[Cost, Cost, float | str]] = [(ours, export, 9.0)]
+        yield ours, export, PEER_RATIO_MAX if is_real else 9.0
         adopt(programs)
         cold, warm, dry = turns.in_turns(
             served,
@@ -34,20 +65,21 @@ def measure(guests: int = 300, rounds: int = 5) -> list[dict[str, Any]]:
             plan(programs, "plan"),
             dry_run(programs, guests),
         )
-        pairs += [(warm, dry, 3.0), (cold, dry, _LINEAR)]
+        yield warm, dry, PEER_RATIO_MAX if is_real else 3.0
+        yield cold, dry, PEER_RATIO_MAX if is_real else _LINEAR
         with daemon.running(served, guests, {}):
             daemon.await_ready(served, guests)
-            asked, dry, python, status, version, help_, completion = turns.in_turns(
-                served,
-                rounds,
-                plan(programs, "plan beside a daemon"),
-                dry_run(programs, guests),
-                *_quick_jobs(programs, guests),
+            asked, dry = turns.in_turns(
+                served, rounds, plan(programs, "plan beside a daemon"), dry_run(programs, guests)
             )
-            pairs.append((asked, dry, 0.5))
-        pairs += [(status, python, 5.0), (version, python, 5.0)]
-        pairs += [(help_, python, 15.0), (completion, python, 15.0)]
-    return [{**turns.row(ours, other), "wanted": wanted} for ours, other, wanted in pairs]
+            yield asked, dry, PEER_RATIO_MAX
+            if is_real:
+                return  # The other commands make no call.
+            python, status, version, help_, completion = turns.in_turns(
+                served, rounds, *_quick_jobs(programs, guests)
+            )
+        yield from [(status, python, 5.0), (version, python, 5.0)]
+        yield from [(help_, python, 15.0), (completion, python, 15.0)]
 
 
 def import_jobs(programs: Programs, guests: int) -> tuple[Job, Job]:

@@ -33,18 +33,19 @@ _USER, _, _TOKEN_NAME = _TOKEN_ID.partition("!")
 
 
 def measure(*sizes: int) -> list[dict[str, Any]]:
-    """Return a row for each size and pair of jobs."""
+    """Return a row for each kind of PVE, size and pair of jobs."""
     if max(sizes or SIZES) > PROXLB_GUESTS_MAX:
         sys.stderr.write(f"ProxLB is too slow for more than {PROXLB_GUESTS_MAX} guests.\n")
     return [
-        {"guests": guests, **turns.row(ours, other)}
+        {"guests": guests, **commands.row(pve, ours, other)}
+        for pve in (commands.REAL, commands.AT_ONCE)
         for guests in sizes or SIZES
-        for ours, other in _pairs(guests)
+        for ours, other in _pairs(pve, guests)
     ]
 
 
-def _pairs(guests: int) -> Iterator[tuple[Cost, Cost]]:
-    with serve.vms(guests) as served:
+def _pairs(pve: str, guests: int) -> Iterator[tuple[Cost, Cost]]:
+    with commands.served_vms(pve, guests) as served:
         programs = Programs(served)
         ours, export = turns.in_turns(served, ROUNDS, *commands.import_jobs(programs, guests))
         yield ours, export
