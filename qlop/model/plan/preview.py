@@ -164,9 +164,11 @@ class AdoptionPreview:
 
 def refused(preview: Preview) -> list[tuple[SubjectVerdict, Held]]:
     """Return the holds that fail ``qlop plan --strict``. Those that the base has too do not."""
+    if preview.plan is None:
+        return []
     earlier = (preview.comparison or Comparison()).earlier_holds
     holds = []
-    for verdict in preview.plan.all_verdicts if preview.plan else ():
+    for verdict in preview.plan.all_verdicts:
         held = held_in(verdict.verdict)
         if held is not None and refuses(held) and verdict.subject not in earlier:
             holds.append((verdict, held))

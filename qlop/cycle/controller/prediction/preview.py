@@ -4,7 +4,7 @@ This uses the same checks, planner and audit as a cycle. It changes nothing in t
 """
 
 import asyncio
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
@@ -79,8 +79,19 @@ async def beside_cycles(
         with bugs.handled_by(None):
             return await asyncio.to_thread(asyncio.run, planning)  # Cycles and requests continue.
 
-    before, asked = runner.reads.for_previews, NONE
     rounds = 0 if review is Review.NONE else READ_ROUNDS
+    return await with_reads(runner, plan, request_cycle, rounds)
+
+
+async def with_reads[Result](
+    runner: CycleRunner,
+    plan: Callable[[Questions], Awaitable[Result]],
+    request_cycle: Callable[[], None],
+    rounds: int,
+) -> Result:
+    """Call ``plan`` until it raises no ``UnreadError``. Up to ``rounds`` cycles read what it lacks."""
+    before = runner.reads.for_previews
+    asked = NONE
     try:
         for _ in range(rounds):
             try:
