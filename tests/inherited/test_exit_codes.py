@@ -76,6 +76,9 @@ def test_report_fails_while_a_rule_waits_for_a_person(tmp_path):
 
         said = flat(site.type("qlop report HEAD --wait 2m", terminal=False))
 
-        assert (site.exit_code, "Only partly complete" in said) == (3, True), said
+        assert (site.exit_code, "qlop waits for the firewall rules of wiki" in said) == (
+            3,
+            True,
+        ), said
         assert "wiki needs a person" in said
         assert site.now() - began_at >= timedelta(minutes=2)

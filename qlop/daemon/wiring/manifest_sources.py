@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING
 from qlop.adapters.settings.git import GitSettings
 from qlop.adapters.settings.settings import Settings
 from qlop.cycle.controller.background import Task
-from qlop.cycle.controller.git.authors import edits_between
 from qlop.cycle.controller.manifests import refresh
+from qlop.cycle.controller.manifests.authors import edits_between
 from qlop.cycle.controller.manifests.earlier import manifests_of
 from qlop.cycle.controller.manifests.reader_process import COMMAND_DEADLINE_S, ManifestProcess
 from qlop.cycle.controller.manifests.reader_source import Source

@@ -135,5 +135,6 @@ def _content(desired: Desired, name: ServiceName) -> object:
     service = desired.services.get(name)
     if service is None:
         return None
-    parts = (service, *(desired.guests[guest] for guest in service.guests))
-    return [replace(part, origin=Origin(file="")) for part in parts]
+    nowhere = Origin(file="")
+    guests = [replace(desired.guests[guest], origin=nowhere) for guest in service.guests]
+    return replace(service, origin=nowhere), guests
