@@ -122,6 +122,7 @@ def view_of(source):
         subjects=status.subjects(source.desired, observed, source.history, plan),
         unmanaged=plan.unmanaged,
         awaiting_approval=plan.awaiting_approval,
+        open_commits=tuple(source.history.incomplete_commits.values()),
         facts=Facts(read_at={Fact.CLUSTER: b.NOW}, of_guests={Fact.CONFIGURATION: read_at}),
     )
     return replace(VIEW, now=b.NOW, status=found, inputs=source, plan=plan, compare=comparison)

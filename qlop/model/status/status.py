@@ -41,6 +41,7 @@ from qlop.model.plan.keeping import Keeping
 from qlop.model.plan.plan import Planned, TrippedFuse
 from qlop.model.plan.start_advice import StartAdvice
 from qlop.model.status.event import Event, EventKind
+from qlop.model.status.failed_order import FailedOrder
 from qlop.model.status.problem import Problem
 from qlop.model.times.windows import Opening
 from qlop.model.value_class import value_class
@@ -249,6 +250,7 @@ class Status:
     orders: tuple[Order, ...] = ()
     planned_orders: tuple[Order, ...] = ()
     """The suspensions and silences that have not begun."""
+    failed_orders: tuple[FailedOrder, ...] = field(default=(), repr=False)
     silences: tuple[Silence, ...] = ()
     """Those that are planned or in force, and those that have ended lately."""
     keeping: Mapping[GuestName, Keeping] = field(default_factory=dict, repr=False)

@@ -12,13 +12,13 @@ from qlop.model.status.status import Status
 from qlop.reporting.descriptions.request import undoes_change_by_hand
 
 
-def commit_behind(planned: Planned, status: Status) -> Commit | None:
+def commit_behind(planned: Planned, status: Status, desired: Desired | None) -> Commit | None:
     """Return the unfinished commit of the service, unless the action has another cause."""
-    if status.desired is None or undoes_change_by_hand(planned):
+    if desired is None or undoes_change_by_hand(planned):
         return None
     if not isinstance(planned, PlannedAction):
         return last_commit_of(ServiceName(planned.action.about.name), status.open_commits)
-    if _follows_manifest(planned, status.desired):
+    if _follows_manifest(planned, desired):
         return last_commit_of(planned.service, status.open_commits)
     return None
 

@@ -13,6 +13,7 @@ from qlop.model.action.action import (
     StartGuest,
 )
 from qlop.model.action.action_id import approval_key
+from qlop.model.desired.commit import Commit
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.wording import NONE
 from qlop.model.messages.labels import Labels
@@ -68,7 +69,7 @@ def approval_rows(situation: Situation, waiting: Sequence[Planned]) -> Fields:
 
 def approval_row(situation: Situation, planned: Planned) -> Fields:
     """Return an action that waits for approval."""
-    return _approval(planned, situation.status, situation.labels)
+    return _approval(planned, _commit(planned, situation), situation.labels)
 
 
 def equal_requests(situation: Situation, waiting: Sequence[Planned]) -> list[SharedCause[Planned]]:
@@ -77,7 +78,7 @@ def equal_requests(situation: Situation, waiting: Sequence[Planned]) -> list[Sha
     def kind(planned: Planned) -> Hashable:
         if planned.impact is Impact.DATA_LOSS or undoes_change_by_hand(planned):
             return planned.id
-        commit = commit_behind(planned, situation.status)
+        commit = _commit(planned, situation)
         return planned.impact, commit and commit.id, tuple(_changes(planned))
 
     def texts(planned: Planned) -> tuple[str, ...]:
@@ -119,9 +120,8 @@ def values_text(old: str, new: str) -> str:
     return f"{old} → {new or NONE}".lstrip()
 
 
-def _approval(planned: Planned, status: Status, labels: Labels) -> Fields:
+def _approval(planned: Planned, commit: Commit | None, labels: Labels) -> Fields:
     is_by_hand = undoes_change_by_hand(planned)
-    commit = commit_behind(planned, status)
     return {
         **approval_document(planned),
         "impact": IMPACT_WORDS[planned.impact],
@@ -136,6 +136,11 @@ def _approval(planned: Planned, status: Status, labels: Labels) -> Fields:
         "changes": _changes(planned),
         "commit": commit and (commit.short_id, commit.author, commit.subject),
     }
+
+
+def _commit(planned: Planned, situation: Situation) -> Commit | None:
+    desired = situation.inputs.desired if situation.inputs is not None else None
+    return commit_behind(planned, situation.status, desired)
 
 
 def _undo_cost(planned: Planned) -> str:

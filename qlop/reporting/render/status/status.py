@@ -367,7 +367,7 @@ def _inflight_document(subject: SubjectStatus | ObjectStatus) -> Document | None
 def _ask(planned: Planned, status: Status) -> Document:
     """Return a request for an approval. Its text ends with the last commit for its service."""
     document = approval_document(planned)
-    if commit := commit_behind(planned, status):
+    if commit := commit_behind(planned, status, status.desired):
         assert isinstance(document["text"], list), "it is a list of lines"
         document["text"] += plain([line(f"  from {commit_text(commit)}")]).splitlines()
     return document
