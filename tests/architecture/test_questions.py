@@ -77,6 +77,9 @@ ONLY_WITH = {
     "fresh_pools": "thin_pools",
 }
 """Questions that only change how another question is answered."""
+OF_PREVIEWS = {"snapshots_of"}
+"""The cycle adds these to its own reads, so the observer alone makes no call for them.
+``tests/e2e/test_any_runner.py`` plans a commit that needs them."""
 
 
 def asking(*names):
@@ -112,7 +115,9 @@ async def observe(api, questions):
 
 
 def test_every_question_has_an_example():
-    assert_only([one.name for one in fields(Questions)], EXAMPLES, "add it to EXAMPLES")
+    names = [field.name for field in fields(Questions)]
+
+    assert_only(names, {*EXAMPLES, *OF_PREVIEWS}, "add it to EXAMPLES")
 
 
 @pytest.mark.parametrize("name", EXAMPLES)
