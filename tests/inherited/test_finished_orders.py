@@ -1,9 +1,13 @@
 """The order of a snapshot ends when the snapshot is known to be gone, and stays in the history."""
 
+import sqlite3
+from contextlib import closing
+
 import pytest
 
-from qlop.cli import main
+from qlop.cli import main, options
 from qlop.daemon.web import local_socket
+from tests.adapters.journal.test_old_order_book import GUESTS, NIGHTS, SNAPSHOT_1_6
 from tests.inherited.site import adopted
 from tests.inherited.test_tags import tag
 from tests.inherited.test_timed_snapshots import APP, shown, take
@@ -32,6 +36,27 @@ def test_order_ends_with_its_snapshot_also_for_commands_without_a_daemon(tmp_pat
             in_force = capsys.readouterr().out
             assert [name for name in (expired, deleted, kept) if name in in_force] == [kept]
             assert history.count("order: ") == 5  # With the adoption.
+
+
+def test_daemon_takes_up_two_years_of_release_1_6(tmp_path):
+    with adopted(tmp_path, APP) as site:
+        kept = take(site, "--for 1d")
+        site.stop_daemon()
+        template, vmid = SNAPSHOT_1_6.replace("s{vmid}", APP), site.guest(APP).vmid
+        old = [
+            template.format(id=number, first=number, at="2025-01-02T01:00:00Z", vmid=vmid)
+            for number in range(NIGHTS * GUESTS)
+        ]
+        book = options.orders_of(tmp_path / "qlop.yaml", None)
+        with closing(sqlite3.connect(book)) as connection, connection:
+            connection.executemany("INSERT INTO orders (body) VALUES (?)", zip(old))
+
+        site.start_daemon()
+        site.wait(60)
+
+        assert with_order(site) == [*site.guest(APP).snapshots] == [kept]
+        assert len(site.view().orders()) == len(old) + 2  # With the adoption.
+        assert not site.messages
 
 
 def test_order_outlasts_a_dead_node_and_a_failed_read(tmp_path):

@@ -11,12 +11,17 @@ from datetime import timedelta
 from typing import Final
 
 from qlop.adapters.journal.record_json import KIND_NAMES
+from qlop.model.action import expect
 from qlop.model.action.verb import Verb
 from qlop.model.history.selection import EVERYTHING, Selection
 
 
 def _field(name: str) -> str:
     return f"json_extract(body, '$.{name}')"
+
+
+def _expected(key: str) -> str:
+    return _field(f'expects."{key}"') + " IS NOT NULL"
 
 
 _KIND, _ACTION, _SERVICE, _VERB = map(_field, ("record", "action", "service", "verb"))
@@ -36,6 +41,10 @@ _COMMITS = ("commit-active", "commit-done")
 _SEEN, _PROBED = "guests-seen", "access-probed"
 _NOTICES = sorted(KIND_NAMES - {*_OF_ACTIONS, *_COMMITS, _SEEN, _PROBED})
 
+_IS_ORDERED_SNAPSHOT = (
+    f"{_VERB} = '{Verb.SNAPSHOT.value}' AND {_expected(expect.ORDER.name)}"
+    f" OR {_VERB} = '{Verb.DELETE_SNAPSHOT.value}' AND {_expected(expect.TAKEN_FOR.name)}"
+)
 _NAMES = "(SELECT value FROM json_each(:names))"
 _HAS_EVENTS = " OR ".join(
     f"{_field(path)} IS NOT NULL"
@@ -66,7 +75,7 @@ def _query(wanted: Selection) -> str:
         recent = f"{_DAY} >= :day"
     if not wanted.with_backups:
         verbs = f"{_VERB} NOT IN ('{Verb.BACK_UP.value}', '{Verb.DELETE_BACKUP.value}')"
-        verbs += f" OR {_IMPACT} = 'downtime'"
+        verbs += f" AND NOT ({_IS_ORDERED_SNAPSHOT}) OR {_IMPACT} = 'downtime'"
     actions = _select(_ACTION, _INTENTS, named, recent, verbs)
     parts = (
         _select("number", _OF_ACTIONS, f"{_ACTION} IN ({actions})"),

@@ -7,7 +7,7 @@ from qlop.model.plan.plan import Plan
 from qlop.model.status.status import ONLY_WATCHES
 from qlop.model.status.view import View
 from qlop.model.text import line, subject_names
-from qlop.model.text.route import Answer, NoAnswerError
+from qlop.model.text.route import LateAnswer, NoAnswerError
 from qlop.model.text.stops_all import STOPS_ALL
 from qlop.model.verdict import SubjectVerdict
 from qlop.reporting.render import explain, history
@@ -38,7 +38,7 @@ def plan_to_explain(view: View) -> Plan:
     return Plan(revision=revision, actions=(), verdicts=verdicts, unmanaged=status.unmanaged)
 
 
-def explanations(view: View, name: str, *, with_note: bool = True) -> Answer:
+def explanations(view: View, name: str, *, with_note: bool = True) -> LateAnswer:
     """Return the state of each guest or object that ``name`` means, with the reasons."""
     if view.inputs is None:
         raise no_plan(view)
@@ -62,7 +62,7 @@ def explanations(view: View, name: str, *, with_note: bool = True) -> Answer:
     for explanation in found:
         shown = _with_incidents(view, explanation)
         lines += [*explain.explanation_lines(shown, now=view.now, labels=view.labels), line.line()]
-    return [*map(explain.explanation_document, found)], lines[:-1]
+    return lambda: [*map(explain.explanation_document, found)], lines[:-1]
 
 
 def _with_incidents(view: View, explanation: Explanation) -> Explanation:

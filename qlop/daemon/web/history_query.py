@@ -11,7 +11,7 @@ from qlop.model.orders.orders import Order
 from qlop.model.orders.renames import with_new_names
 from qlop.model.status.view import View
 from qlop.model.text import line
-from qlop.model.text.route import Answer, NoAnswerError
+from qlop.model.text.route import Answer, LateAnswer, NoAnswerError
 from qlop.model.times.local_time import parse_since, utc_text
 from qlop.ports import PortError
 from qlop.reporting.descriptions.incident import incident_document
@@ -68,7 +68,7 @@ def _begin(view: View, since: str | None) -> datetime | None:
 
 def changes(
     view: View, typed: str | None = None, since: str | None = None, *, is_whole: bool = False
-) -> Answer:
+) -> LateAnswer:
     """Return who changed what. While cycles fail, the text ends with the orders in force."""
     orders = []
     if bug_query.cycles_fail(view):
@@ -83,7 +83,7 @@ def changes(
     return document, [*lines, *orders]
 
 
-def _changes(view: View, typed: str | None, since: str | None, *, is_whole: bool) -> Answer:
+def _changes(view: View, typed: str | None, since: str | None, *, is_whole: bool) -> LateAnswer:
     """Return the history. Only the text folds routine backups, unless it ``is_whole``."""
     begin = _begin(view, since)
     name, lines = None, []
@@ -96,7 +96,7 @@ def _changes(view: View, typed: str | None, since: str | None, *, is_whole: bool
     if name is not None and not found:
         lines += _about_unknown_name(view, name)
     if begin is not None and not found:
-        return [], [*lines, line.line(f"No changes since {utc_text(begin)}.")]
+        return list, [*lines, line.line(f"No changes since {utc_text(begin)}.")]
     shown = found if is_whole else history_folding.folded(found)
     given = with_new_names(_orders(view)) if begin else ()
     lines += history.history_lines(
@@ -104,7 +104,7 @@ def _changes(view: View, typed: str | None, since: str | None, *, is_whole: bool
     )
     if len(shown) < len(found):
         lines.append(line.line(line.Span("To see each backup, add --all.", line.Tone.DIM)))
-    return [*history.history_document(found)], lines
+    return lambda: [*history.history_document(found)], lines
 
 
 def _about_unknown_name(view: View, name: str) -> list[line.Line]:

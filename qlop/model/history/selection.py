@@ -27,7 +27,7 @@ class Selection:
     since: datetime | None = None
     """Only what the history shows from this time on."""
     with_backups: bool = True
-    """False leaves out the actions that make and delete backups, unless they stop the guest."""
+    """False leaves out what makes and deletes backups and ordered snapshots, unless it stops the guest."""
 
 
 EVERYTHING: Final = Selection()

@@ -107,9 +107,11 @@ def cluster_names(renames: Renamings, cluster: ClusterName) -> tuple[ClusterName
 def with_new_names(records: Iterable[Order]) -> list[Order]:
     """Return all orders that were given, oldest first. Each follows the renames after it."""
     given = list(records)
+    old_names = {order.old for order in given if isinstance(order, Rename)}
+    if not old_names:
+        return given
     revoked = {order.order for order in given if isinstance(order, Revoke)}
     found: list[Order] = []
-    old_names = {order.old for order in given if isinstance(order, Rename)}
     for order in given:
         is_valid = order.id not in revoked
         if is_valid and isinstance(order, Rename):

@@ -15,6 +15,7 @@ from qlop.adapters.journal import index, record_json, sqlite
 from qlop.adapters.journal.sqlite import SqliteJournal
 from qlop.features.healing.show import healing
 from qlop.features.restore_tests.show import restore_report
+from qlop.model.action import expect
 from qlop.model.action.verb import Verb
 from qlop.model.guest.impact import Impact
 from qlop.model.history.downtime import interruptions
@@ -118,6 +119,23 @@ def backups(subject, days):
         intended(day * DAY, Verb.BACK_UP, subject=subject, fingerprint=str(day)) for day in days
     ]
     return [record for one in begun for record in (one, replace(finished(0, one), at=one.at))]
+
+
+def test_only_ordered_snapshots_are_left_out_with_the_backups(tmp_path):
+    def action(verb, expects):
+        return replace(intended(0, verb, fingerprint=str(len(expects))), expects=expects)
+
+    ordered = [
+        action(Verb.SNAPSHOT, expect.ORDER.of("o1")),
+        action(Verb.DELETE_SNAPSHOT, expect.TAKEN_FOR.of("o1")),
+    ]
+    others = [
+        action(Verb.SNAPSHOT, {}),
+        action(Verb.DELETE_SNAPSHOT, {}),
+        action(Verb.REBOOT, expect.ORDER.of("o2")),
+    ]
+
+    assert sqlite.read(written(tmp_path, [*ordered, *others]), WITHOUT_BACKUPS) == others
 
 
 def test_records_of_other_guests_and_times_are_not_read(tmp_path):

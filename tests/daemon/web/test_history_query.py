@@ -51,7 +51,7 @@ def test_routine_backups_are_one_line_of_text_and_stay_in_json():
     assert re.search(
         "routine backups of simrs-1 until .*: 8 made, 1 deleted\n.*--all", plain(lines)
     )
-    assert [one["ending"] for one in document] == ["succeeded"] * 9
+    assert [one["ending"] for one in document()] == ["succeeded"] * 9
     assert ask("/full-history/simrs?as=text", view).text.count("succeeded") == 9
 
 
