@@ -10,6 +10,7 @@ from playwright.sync_api import expect
 from qlop.model.desired.commit import Refused
 from qlop.model.ids import NodeName
 from qlop.model.messages.finding import Finding
+from qlop.model.orders.active_orders import Orders
 from tests.daemon.web.views import VIEW, Obedient
 from tests.inherited.site import adopted
 from tests.page.browser import PHONE, visiting
@@ -35,7 +36,9 @@ def refused_after_a_change(root):
         ids = subprocess.check_output(
             ["git", "rev-list", "-2", "HEAD"], cwd=site.clone, text=True
         ).split()
-        return replace(view, orders=tuple, records=lambda *_: records), *(one[:10] for one in ids)
+        return replace(view, orders=tuple, active_orders=Orders, records=lambda *_: records), *(
+            one[:10] for one in ids
+        )
 
 
 def test_phone_shows_both_commits_and_the_outcomes_after_a_click(browser, tmp_path):

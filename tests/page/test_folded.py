@@ -6,6 +6,7 @@ from dataclasses import replace
 import pytest
 from playwright.sync_api import expect
 
+from qlop.model.orders.active_orders import Orders
 from tests.daemon.web.views import Obedient
 from tests.inherited.site import adopted
 from tests.page.browser import PHONE, visiting
@@ -26,7 +27,11 @@ def busy_day(tmp_path_factory):
             guests = site.cluster.world.guests.values()
             configs = [guest.config for guest in guests if not guest.config.get("template")]
             names = [config.get("name") or config["hostname"] for config in configs]
-            return replace(site.view(), orders=tuple), site.type("qlop status"), names
+            return (
+                replace(site.view(), orders=tuple, active_orders=Orders),
+                site.type("qlop status"),
+                names,
+            )
 
     with ThreadPoolExecutor(1) as thread:  # Playwright has the event loop of this thread.
         return thread.submit(play).result()

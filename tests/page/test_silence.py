@@ -9,6 +9,7 @@ from zoneinfo import ZoneInfo
 import pytest
 from playwright.sync_api import expect
 
+from qlop.model.orders.active_orders import Orders
 from qlop.model.orders.orders import Silence, Suspend
 from tests.daemon.web.views import Obedient
 from tests.inherited.site import adopted, watched
@@ -25,7 +26,7 @@ def silenced_crash(root):
     with watched(root, "mail", "wiki") as site:
         site.type(f"qlop silence --node pve2 --for 3h -r '{REASON}'")
         site.do("guest 110 crash", wait_s=120)
-        return replace(site.view(), orders=tuple)
+        return replace(site.view(), orders=tuple, active_orders=Orders)
 
 
 def test_watcher_shows_a_silence_and_gives_and_ends_one(browser, tmp_path):
@@ -66,7 +67,7 @@ def suspended_tag(root):
     with adopted(root, "dc1", "dc2", "mail") as site:
         site.type("qlop suspend --tag windows --silence --for 3h -r upgrade")
         site.sleep_through(60)
-        return replace(site.view(), orders=tuple)
+        return replace(site.view(), orders=tuple, active_orders=Orders)
 
 
 def test_one_button_ends_a_tag_and_the_checkbox_silences_a_suspension(browser, tmp_path):
@@ -115,7 +116,7 @@ def planned_work(root):
     with adopted(root, "mail") as site:
         site.type("qlop suspend mail --silence --from 2026-12-05T22:00 --for 3h")
         site.sleep_through(60)
-        return replace(site.view(), orders=tuple)
+        return replace(site.view(), orders=tuple, active_orders=Orders)
 
 
 def test_page_shows_planned_work_and_ends_it(browser, tmp_path):

@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 from playwright.sync_api import Browser, expect
 
+from qlop.model.orders.active_orders import Orders
 from qlop.model.status.view import View
 from tests.daemon.web.views import Obedient
 from tests.inherited.site import watched
@@ -27,7 +28,7 @@ def month_without_patching(root: Path) -> View:
         publish(site, "pve1", "pve2")
         site.do("apt pve2 upgrade", wait_s=AFTER_PATCH_S)
         days_later(site, 30)
-        return replace(site.view(), orders=tuple)
+        return replace(site.view(), orders=tuple, active_orders=Orders)
 
 
 @pytest.fixture(scope="module")

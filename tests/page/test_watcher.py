@@ -10,6 +10,7 @@ from playwright.sync_api import Browser, expect
 
 from qlop.daemon.web.authorization import Right
 from qlop.daemon.web.tokens import line_of
+from qlop.model.orders.active_orders import Orders
 from qlop.model.status.view import View
 from tests.daemon.web.views import Obedient
 from tests.inherited import test_checked_views as checked
@@ -28,7 +29,7 @@ def bad_day(root: Path) -> View:
         desk.do("zpool pve1 rpool DEGRADED")
         desk.do("guest 101 crash")
         desk.do("guest 100 hang", 500)
-        return replace(desk.view(), orders=tuple)
+        return replace(desk.view(), orders=tuple, active_orders=Orders)
 
 
 def test_page_of_a_watcher_shows_unmanaged_guests_and_pools(
@@ -54,7 +55,7 @@ def crashed_mail(root: Path, *names: str) -> View:
         site.in_gui("mail", "POST", "/snapshot", snapname="friday")
         site.wait(300)
         site.do(f"guest {site.guest('mail').vmid} crash", wait_s=300)
-        return replace(site.view(), orders=tuple)
+        return replace(site.view(), orders=tuple, active_orders=Orders)
 
 
 def test_watched_guest_has_a_row_and_a_page(browser: Browser, tmp_path: Path) -> None:
@@ -89,7 +90,7 @@ def lost_network(root: Path) -> View:
         checked.list_checks(site, **{name: {"health": [one]} for name, one in by_name.items()})
         site.do("guest 110 certificate 10 90", wait_s=90)
         site.do("vlan 30 drop", wait_s=150)
-        return replace(site.view(), orders=tuple)
+        return replace(site.view(), orders=tuple, active_orders=Orders)
 
 
 def test_page_shows_addresses_checks_and_a_lost_network(browser: Browser, tmp_path: Path) -> None:
@@ -115,7 +116,7 @@ def test_page_shows_addresses_checks_and_a_lost_network(browser: Browser, tmp_pa
 def after(root: Path, accident: str) -> View:
     with watched(root, "dns", "mail") as site:
         site.do(accident, wait_s=600)  # PVE keeps the last figures of a node for five minutes.
-        return replace(site.view(), orders=tuple)
+        return replace(site.view(), orders=tuple, active_orders=Orders)
 
 
 def test_node_that_was_shut_down_can_be_accepted(browser: Browser, tmp_path: Path) -> None:
