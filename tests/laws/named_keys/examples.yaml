@@ -251,6 +251,7 @@ examples:
       testOn: db2
       maxDataLoss: 48h
       scratchTables: [cache1]
+    Service db3: *vm
     Service db4: *vm
   - DatabaseDump nightly:
       service: db1
