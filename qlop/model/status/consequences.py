@@ -22,7 +22,8 @@ def work_left(verdicts: Mapping[str, Verdict], requests: Iterable[Planned]) -> d
     """Return the names of the actions, requests and holds of each subject."""
     work: dict[str, set[str]] = defaultdict(set)
     for subject, verdict in verdicts.items():
-        for action in verdict.actions if isinstance(verdict, Act) else ():
+        actions = verdict.actions if isinstance(verdict, Act) else ()
+        for action in actions:
             if (name := action_name(action)).verb in _FOR_MANIFESTS:
                 work[subject].add(f"action {name.word}")
         for cause, held in by_cause(held_in(verdict)).items():
