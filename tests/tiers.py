@@ -45,7 +45,7 @@ RARE, ONE_IN_RARE = ("laws/outcomes/", "laws/bugs/"), 32
 REAL_BUT_SAMPLED = ("laws/incidents/", "laws/bugs/")
 """These run a real daemon, but in virtual time."""
 COSTLY = (
-    "accept/", "contract/", "dates/", "guides/", "laws/", "moving_in/", "packaging/",
+    "accept/", "contract/", "dates/", "forge/", "guides/", "laws/", "moving_in/", "packaging/",
     "real_guests/", "e2e/test_dumps", "e2e/test_frozen_database", "e2e/test_killed", "e2e/test_prepare",
     "page/test_screenshots", "pvesim/broken_rules/", "formats/", "shards/test_table", "protocols/",
     "features/balancer/", "features/drain/", "features/dumps/", "features/firewall/",

@@ -66,6 +66,7 @@ SUITES = {
         "packaging": ("packaging/",),
         "guides": ("guides/",),
         "protocols": ("protocols/",),
+        "forge": ("forge/",),
         "dumps": ("features/dumps/",),
         "databases": ("features/dumps/zoo/", "moving_in/"),
         "gateways": ("features/balancer/", "features/firewall/", "features/gateways/"),
