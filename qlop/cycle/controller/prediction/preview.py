@@ -32,7 +32,6 @@ from qlop.model.history.past import Past
 from qlop.model.history.records import JournalRecord
 from qlop.model.history.selection import WITHOUT_BACKUPS
 from qlop.model.ids import NodeName, VmId
-from qlop.model.messages.finding import Severity
 from qlop.model.observed.state import Observed
 from qlop.model.observed.vmid_uses import VmidUses
 from qlop.model.orders.active_orders import Orders
@@ -41,6 +40,7 @@ from qlop.model.plan.plan import PlanInput, TrippedFuse
 from qlop.model.plan.preview import Preview, Review
 from qlop.model.plan.questions import NONE, Questions
 from qlop.model.reading import Absent, Known
+from qlop.model.status.cycle_result import problem_of as problem_of  # noqa: PLC0414
 from qlop.model.status.renamed_guests import labels_of
 from qlop.ports import ErrorKind, Ids, PortError
 from qlop.rules.outcomes import all_guests
@@ -280,19 +280,6 @@ def preview_of(result: CycleResult, later: Lookahead, records: Sequence[JournalR
         commit=result.status.commit,
         usual_downtimes=usual_downtimes(records),
     )
-
-
-def problem_of(result: CycleResult) -> str:
-    """Return why there is no plan, or why it may be wrong. Empty if the plan is valid."""
-    if result.plan is None or result.inputs is None:
-        errors = [one for one in result.status.findings if one.severity is Severity.ERROR]
-        cause = [str(part) for one in errors[:1] for part in (one.origin, one.text) if part]
-        return ": ".join([result.status.stalled or "no plan could be made", *cause])
-    if any(finding.severity is Severity.ERROR for finding in result.status.findings):
-        return "the manifests have errors"
-    if not result.inputs.observed.complete or not result.status.quorate:
-        return result.status.stalled or "the cluster could not be read completely"
-    return ""
 
 
 def _with_vmid_uses(inputs: PlanInput) -> PlanInput:
