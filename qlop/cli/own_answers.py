@@ -54,14 +54,33 @@ async def backup_jobs(api: PveApi, inputs: PlanInput) -> Observed:
 
 
 async def site(api: PveApi, inputs: PlanInput) -> Observed:
-    """Read the bridges, the pools and the time zones of the nodes."""
+    """Read the bridges, the pools and the time zones of the nodes.
+
+    The daemon's other answers are left out, because they are for the guests of its manifests.
+    """
+    observed = inputs.observed
     reader = SiteReader(api)
-    overview = _overview(inputs.observed)
+    overview = _overview(observed)
     zones, _ = await asyncio.gather(
         NodeZoneReader(api).read(overview.online, inputs.now),
         reader.read_due(inputs.now, wanted=True, files=frozenset(), overview=overview),
     )
-    return replace(inputs.observed, site=reader.found, node_zones=zones)
+    return Observed(
+        taken_at=observed.taken_at,
+        quorate=observed.quorate,
+        complete=observed.complete,
+        nodes=observed.nodes,
+        guests=observed.guests,
+        storages=observed.storages,
+        usage=observed.usage,
+        own_rights=observed.own_rights,
+        objects=observed.objects,
+        job_defaults=observed.job_defaults,
+        is_sparse=observed.is_sparse,
+        zfs_pools=observed.zfs_pools,
+        site=reader.found,
+        node_zones=zones,
+    )
 
 
 async def backup_lists(
