@@ -9,6 +9,7 @@ from types import SimpleNamespace
 import pytest
 from playwright.sync_api import expect
 
+from qlop.model.orders.active_orders import Orders
 from qlop.model.verdict import Held, Hold
 from tests.daemon.web.views import Obedient
 from tests.inherited.site import adopted, watched
@@ -25,7 +26,7 @@ LAPTOP = {"viewport": {"width": 1440, "height": 900}}
 
 
 def seen(site):
-    return replace(site.view(), orders=tuple)
+    return replace(site.view(), orders=tuple, active_orders=Orders)
 
 
 def play_adopted(root):
