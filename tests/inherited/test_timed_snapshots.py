@@ -212,3 +212,25 @@ def test_order_is_confirmed_with_the_new_name_of_its_guest(tmp_path):
             output = site.type(f"qlop {line}")
             (confirmation,) = re.findall(r"^order .*", output, re.MULTILINE)
             assert "ledger" in confirmation
+
+
+def test_incomplete_snapshot_has_the_error_of_pve_and_the_lock(tmp_path):
+    with adopted(tmp_path, APP) as site, failing_actions():
+        site.do("fault task-fails task=qmsnapshot seconds=1 text='lvcreate has died'")
+        site.type(f"qlop snapshot {APP} --for 1d", fails=True)
+        # PVE leaves these behind if its own cleanup fails too.
+        order = site.view().status.timed_snapshots[0].order
+        site.guest(APP).snapshots[order.snapshot] = {
+            "snaptime": str(int(order.at.timestamp())),
+            "description": order.description,
+            "snapstate": "prepare",
+        }
+        site.do("lock 104 snapshot")
+        site.stop_daemon()
+        site.start_daemon()
+        site.wait(30)
+
+        said = site.view().status.timed_snapshots[0].message
+        assert "is incomplete" in said
+        assert "lvcreate has died" in said
+        assert "locked (snapshot)" in said

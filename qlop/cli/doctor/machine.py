@@ -78,7 +78,11 @@ def check_space(settings: Settings) -> list[CheckResult]:
 async def check_ssh(settings: Settings) -> list[CheckResult]:
     """Return whether the SSH key can read the versions of the configurations on each node."""
     if settings.ssh is None:
-        return [skipped("No SSH key for the nodes. It is optional: docs/ssh-key.md")]
+        return [
+            skipped(
+                "No read-only SSH key for the nodes (the setting `ssh`). It is optional: docs/ssh-key.md"
+            )
+        ]
     hosts = settings.hosts_of(settings.ssh)
     return [*await asyncio.gather(*(_ssh_result(settings.ssh, host) for host in hosts))]
 
@@ -98,7 +102,7 @@ async def _ssh_result(settings: SshSettings, host: str) -> CheckResult:
 
 def check_repository(root: Path) -> list[CheckResult]:
     """Return whether the manifests are in git, with all changes committed."""
-    if not root.is_dir():
+    if not any(root.rglob("*.y*ml")):  # A watcher needs no manifests.
         return []
     if unfinished := git.unfinished_work(root):
         return [warning(f"{unfinished}.")]

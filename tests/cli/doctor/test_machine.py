@@ -23,10 +23,12 @@ def git(root: Path, *arguments: str) -> None:
 
 
 def test_changes_must_be_committed(tmp_path: Path) -> None:
+    assert machine.check_repository(tmp_path) == []
+
+    (tmp_path / "web.yaml").write_text("a: 1\n")
     (result,) = machine.check_repository(tmp_path)
     assert (result.outcome, "is not in git" in result.message) == (Outcome.WARN, True)
 
-    (tmp_path / "web.yaml").write_text("a: 1\n")
     git(tmp_path, "init")
     (result,) = machine.check_repository(tmp_path)
     assert "changes that are not committed (1)" in result.message
@@ -38,6 +40,7 @@ def test_changes_must_be_committed(tmp_path: Path) -> None:
 
 
 def test_commands_in_the_repository_are_not_run(tmp_path: Path) -> None:
+    (tmp_path / "web.yaml").write_text("a: 1\n")
     git(tmp_path, "init")
     git(tmp_path, "config", "core.fsmonitor", f"touch {tmp_path / 'run'}; false")
 

@@ -1,14 +1,16 @@
 """Delete a timed snapshot at its end unless the guest fails. Then ask a person."""
 
+from collections.abc import Iterator
 from dataclasses import replace
 from datetime import datetime, timedelta
 
-from qlop.features.backups.plan.timed import automatic
+from qlop.features.backups.plan.timed import automatic, taking
 from qlop.model.action import expect
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.hold_table import STOPS_CARE
+from qlop.model.messages.text import sentence
 from qlop.model.observed.state import ObservedSnapshot
 from qlop.model.orders.timed_snapshot import AtEnd, KeepSnapshot, SnapshotState
 from qlop.model.plan.questions import Questions
@@ -48,12 +50,22 @@ def plan_end(
     ):
         return SnapshotState.ENDING, f"{name} is being deleted."
     if snapshot.stage:
-        return SnapshotState.ASKING, f"{name} is incomplete, so nothing can be rolled back to it."
+        message = f"{name} is incomplete, so nothing can be rolled back to it."
+        return SnapshotState.ASKING, " ".join((message, *_causes(builder, want, order)))
 
     state, message = _plan_complete(builder, want, order, snapshot)
     if disk := pausing_disk(builder.ownership.owned[order.replica], builder.inputs.observed):
         message += f" Its deletion can pause the VM for minutes, because {disk}."
     return state, message
+
+
+def _causes(builder: PlanBuilder, want: DesiredGuest, order: KeepSnapshot) -> Iterator[str]:
+    """Yield the error that has left a snapshot incomplete, and the lock that it may have left."""
+    guest = builder.ownership.owned[order.replica]
+    if failure := taking.failure_of(builder, want, guest, order):
+        yield sentence(f"PVE's error: {failure.message}")
+    if guest.lock:
+        yield f"The guest is locked ({guest.lock}): see `qlop explain {want.name}`."
 
 
 def _plan_complete(

@@ -75,7 +75,7 @@ def plan_snapshot(
 
     step, state = _step(want, guest, order), partial(TimedSnapshot, order=order, guest=want.name)
     builder.replan_at(order.at + FAILURE_SHOWN)
-    if failure := inputs.history.failures.get(action_id(step.action)):
+    if failure := failure_of(builder, want, guest, order):
         message = sentence(f"Snapshot {order.snapshot} was not taken: {failure.message}")
         remedy = _remedy(failure, inputs.caller)
         return state(state=SnapshotState.FAILED, message=message, remedy=remedy)
@@ -98,6 +98,13 @@ def plan_snapshot(
     if disk := snapshot_support.pausing_disk(guest, inputs.observed):
         message += f" The snapshot can pause the VM for minutes, because {disk}."
     return state(state=SnapshotState.TAKING, message=message)
+
+
+def failure_of(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, order: KeepSnapshot
+) -> Failure | None:
+    """Return the failure of the attempt to take the snapshot of an order."""
+    return builder.inputs.history.failures.get(action_id(_step(want, guest, order).action))
 
 
 def _step(want: DesiredGuest, guest: ObservedGuest, order: KeepSnapshot) -> ProposedAction:
