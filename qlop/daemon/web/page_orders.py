@@ -47,6 +47,7 @@ from qlop.model.text.json_value import iso_text
 from qlop.model.text.stops_all import STOPS_ALL_ADVICE
 from qlop.model.times.local_time import parse_typed, within_calendar
 from qlop.model.units import parse_span
+from qlop.reporting.descriptions.request import undoes_change_by_hand
 from qlop.reporting.problems import accepted
 from qlop.reporting.problems.find import problems_of
 from qlop.reporting.render.page.approvals import tonight
@@ -182,7 +183,7 @@ def _acknowledgement(fuse: TrippedFuse, approval: Approve) -> Acknowledge:
 
 
 def _request(form: Form, status: Status) -> Planned:
-    for planned in status.awaiting_approval:
+    for planned in (*status.awaiting_approval, *filter(undoes_change_by_hand, status.offers)):
         if approval_key(planned.action) == form.get("target"):
             return planned
     if status.lacks_plan:
@@ -261,9 +262,10 @@ def _silence(target: str, status: Status, head: Head) -> Silence:
 
 
 def _ended_by_revocation(ids: str, status: Status) -> list[Order]:
-    """Return those of the orders that are still in force. Spaces separate their ids."""
+    """Return those of the orders that are in force, or have failed. Spaces separate their ids."""
     wanted = set(ids.split())
-    named = [order for order in status.listed_orders if order.id in wanted]
+    failed = (failure.order for failure in status.failed_orders)
+    named = [order for order in (*status.listed_orders, *failed) if order.id in wanted]
     if not named:
         raise ValueError("This order is no longer in force.")
     paired = given_with(named, status.listed_orders)

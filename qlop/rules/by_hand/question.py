@@ -148,8 +148,12 @@ def ask(builder: PlanBuilder) -> None:
                 is_answered = _is_answered(builder, live, found)
                 choice = keeping.decide(builder, live, found, is_answered=is_answered)
                 builder.keeping[found.name] = choice
-                if builder.undecided.get(found.name) and not choice.is_automatic:
+                if not builder.undecided.get(found.name):
+                    continue
+                if not choice.is_automatic:
                     _ask(builder, live, found)
+                elif not choice.is_due:
+                    _offer(builder, live, found)
 
 
 def _is_answered(builder: PlanBuilder, live: Fields, found: Watched) -> bool:
@@ -189,24 +193,20 @@ def _ask(builder: PlanBuilder, live: Fields, found: Watched) -> None:
         is_alone = all(
             one.action.subject != want.name for one in builder.awaiting_approval.values()
         )
-        cost = " (needs a reboot)" if isinstance(step.action, RebootGuest) else ""
-        undo = f"Undo it: `qlop undo {want.name if is_alone else key}`{cost}."
+        undo = _undo_text(step, want.name if is_alone else key)
         if isinstance(step.action, StartGuest | ResumeGuest):
             undo = builder.start_remedy(live.guest, undo)
         # `qlop undo` leaves out the first hint, and must show the warning.
         choices = (keep, undo) if has_warning(undo) else (f"{keep} {undo}",)
-        losses = _losses(builder, live, waiting)
+        step = _with_effects(builder, live, found, step)
         hints = (
             *choices,
-            *_detaching(live, waiting),
-            *losses,
+            *step.hints,
             *by_hand_text.staying(found),
             *([_REPEATED] if found.has_repeated_stop else []),
             *filter(None, [choice.why_asked]),
         )
-        impact = Impact.DATA_LOSS if losses else step.impact
-        step = replace(step, reason=what, hints=hints, impact=impact, is_by_hand=True)
-        builder.request(*in_sequence([step], want.service, want.index))
+        builder.request(*in_sequence([replace(step, hints=hints)], *want.replica))
         held = Held(
             reason=Hold.APPROVAL,
             message=sentence(what),
@@ -215,6 +215,42 @@ def _ask(builder: PlanBuilder, live: Fields, found: Watched) -> None:
             repeats_request=True,
         )
     builder.reword_hold(want.name, other or held)
+
+
+def _offer(builder: PlanBuilder, live: Fields, found: Watched) -> None:
+    """Let people undo the changes that qlop is about to commit. Nobody is asked."""
+    if any(change.origin and change.origin.sent for change in found.open):
+        return  # An earlier commit may have arrived, and would bring the value back.
+    want = live.want
+    step = _undoing(builder, live, _undecided(builder, live, found))
+    if step is None:
+        return
+    undo = _undo_text(step, want.name)
+    step = _with_effects(builder, live, found, step)
+    builder.offers.extend(in_sequence([replace(step, hints=(undo, *step.hints))], *want.replica))
+    held = held_in(builder.verdicts[want.name].verdict)
+    if held is not None and held.reason is Hold.KEEPING:
+        builder.reword_hold(want.name, replace(held, remedy=f"{held.remedy} {undo}"))
+
+
+def _undo_text(step: ProposedAction, name: str) -> str:
+    cost = " (needs a reboot)" if isinstance(step.action, RebootGuest) else ""
+    return f"Undo it: `qlop undo {name}`{cost}."
+
+
+def _with_effects(
+    builder: PlanBuilder, live: Fields, found: Watched, step: ProposedAction
+) -> ProposedAction:
+    """Return the step that undoes changes, with all that a person must know about it."""
+    waiting = _undecided(builder, live, found)
+    losses = _losses(builder, live, waiting)
+    return replace(
+        step,
+        reason=by_hand_text.changed(found, found.open, live.declared),
+        hints=(*_detaching(live, waiting), *losses),
+        impact=Impact.DATA_LOSS if losses else step.impact,
+        is_by_hand=True,
+    )
 
 
 def _losses(builder: PlanBuilder, live: Fields, waiting: Collection[HandChange]) -> list[str]:

@@ -46,7 +46,7 @@ class Review:
         question = approving.question(
             chosen,
             names,
-            self.before.awaiting_approval,
+            with_undoing_offers(self.before).awaiting_approval,
             has_foreign_commit=self._has_foreign_commit(),
             may_be_old=not self.is_newest,
             passes_fuse=passes_fuse,
@@ -81,6 +81,13 @@ def with_offers(state: State, names: Sequence[str]) -> State:
     return replace(state, awaiting_approval=[*state.awaiting_approval, *named])
 
 
+def with_undoing_offers(state: State) -> State:
+    """Add the undoing of each change in PVE that qlop is about to commit."""
+    new = [offer for offer in state.offers if offer not in state.awaiting_approval]
+    undoing = [offer for offer in new if offer.undoes]
+    return replace(state, awaiting_approval=[*state.awaiting_approval, *undoing])
+
+
 def with_only_offers(state: State, names: Sequence[str]) -> State:
     """Add the offer of each named guest for which nothing else waits.
 
@@ -91,7 +98,8 @@ def with_only_offers(state: State, names: Sequence[str]) -> State:
     for verb in (Verb.MOVE_DISK, Verb.REBOOT):
         guests -= {request.subject for request in waiting}
         for offer in state.offers:
-            if offer.subject in guests and action_name(offer.action).verb is verb:
+            is_meant = offer.subject in guests and not offer.undoes
+            if is_meant and action_name(offer.action).verb is verb:
                 waiting.append(offer)
     return replace(state, awaiting_approval=waiting)
 

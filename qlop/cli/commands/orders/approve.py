@@ -188,6 +188,8 @@ def give(
     review = approval_review.read(given)
     state = approval_review.with_coming(approval_review.with_offers(review.state, names), names)
     state = approval_review.with_only_offers(state, names)
+    if only_undoes:
+        state = approval_review.with_undoing_offers(state)
     candidates = [
         request for request in state.awaiting_approval if request.undoes or not only_undoes
     ]

@@ -30,6 +30,8 @@ def undo(
     This answers the question "Keep it, or undo it?". The other answer is `qlop keep`. It also
     allows the reboot or the shutdown, if the question names one. It approves no other change that waits.
 
+    With `byHand: keep`, the command undoes a change that qlop has not committed yet.
+
     To undo a commit, use `git revert`. To take back an order, also this one, use `qlop revoke`.
     """
     when = approve.When(since=since, window=window, end=end)

@@ -1,4 +1,4 @@
-// The buttons of a guest that is new, deleted, or without its owner mark. The daemon chooses them.
+// The buttons of a guest that is new, changed, deleted, or without its owner mark. The daemon chooses them.
 
 import { Section, guestLink, html } from "./elements.js";
 import { Folded } from "./folded.js";
@@ -23,6 +23,7 @@ function editFor({ kind, name, vmid, is_converted: isConverted }) {
 export function Answers({ of: answers = [], isNamed = answers.some(({ name }) => name !== answers[0].name) }) {
   const button = (answer) => {
     if (answer.kind === "restore") return html`<${OrderButton} kind="restore" target=${answer.name} name=${answer.label} />`;
+    if (answer.kind === "undo") return html`<${OrderButton} kind="approve" target=${answer.approval.action} name=${answer.name} approval=${answer.approval} />`;
     const edit = editFor(answer);
     const title = `${edit.action}: ${answer.kind === "adopt" ? answer.label : shownName(answer.name)}`;
     return html`<button type="button" disabled=${state.isLost} aria-label=${title}
@@ -33,9 +34,9 @@ export function Answers({ of: answers = [], isNamed = answers.some(({ name }) =>
 
 const hasButtons = (answers) => state.caller.may_order && answers?.length > 0;
 
-// Beside buttons, the commands that do the same are folded.
+// Beside buttons, the commands that do the same are folded. Beside Undo, the text says when qlop commits.
 export function besideAnswers(answers, remedy) {
-  return hasButtons(answers) ? html`<details><summary>${t("Other ways")}</summary>${remedy}</details>` : remedy;
+  return hasButtons(answers) && answers.some(({ kind }) => kind !== "undo") ? html`<details><summary>${t("Other ways")}</summary>${remedy}</details>` : remedy;
 }
 
 export function WithoutManifest({ list }) {

@@ -119,7 +119,7 @@ export class KeepDialog extends Component {
           ${diff && html`<pre class="diff" lang="en" tabindex="0">${diff.trimEnd().split(/\r?\n/).map(row)}</pre>`}
           ${diff && !mayWrite && this.forCheckout(patch)}
           ${diff && !mayWrite && request?.adopt && html`<p>${t("After the push, press Adopt again.")}</p>`}
-          <${Answers} of=${answers?.filter(({ kind }) => kind !== "restore")} isNamed />
+          <${Answers} of=${answers?.filter(({ kind }) => !["restore", "undo"].includes(kind))} isNamed />
         </div>
         ${mayWrite && html`
           <label>${t("Reason (optional)")}<input name="reason" maxlength="200" autocomplete="off" /></label>

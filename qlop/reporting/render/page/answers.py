@@ -1,4 +1,4 @@
-"""Decide which buttons a guest has that is new, deleted, or without its owner mark."""
+"""Decide which buttons a guest has that is new, changed, deleted, or without its owner mark."""
 
 from collections.abc import Iterable
 
@@ -9,6 +9,8 @@ from qlop.model.status.guest_record import GuestRecord, awaits_adoption
 from qlop.model.status.ownership_answer import AnswerKind
 from qlop.model.status.released import released_vmids
 from qlop.model.verdict import Held, Hold, held_in, parts_of
+from qlop.reporting.descriptions.request import undoes_change_by_hand
+from qlop.reporting.render.page.approvals import approval_row
 from qlop.reporting.render.status.situation import Fields, Situation, first_rows
 
 
@@ -38,6 +40,11 @@ def of_guest(situation: Situation, guest: GuestRecord) -> list[Fields]:
         buttons.append({**_button(AnswerKind.FORGET, guest), "is_converted": True})
     elif situation.may_restore(guest.name):
         buttons += [_button(kind, guest) for kind in _for_missing(situation, guest, held)]
+    for offer in situation.status.offers:
+        if offer.action.subject == guest.name and undoes_change_by_hand(offer):
+            buttons.append(
+                {"kind": "undo", "name": guest.name, "approval": approval_row(situation, offer)}
+            )
     return buttons
 
 
