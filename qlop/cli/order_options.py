@@ -218,6 +218,15 @@ def listed_orders(given: OrderOptions) -> Sequence[Order]:
         return bug_query.orders_in_force(book.orders, book.unfinished, datetime.now(UTC))
 
 
+def failed_orders(given: OrderOptions) -> list[Order]:
+    """Return the failed orders that the status shows. Only a daemon knows them."""
+    match daemon_client.ask(options.socket_of(given.config, given.overrides), "orders"):
+        case DaemonReply(document={"failed_records": list() as records}):
+            return [order_json.decode(str(record)) for record in records]
+        case _:
+            return []
+
+
 def finished_orders(given: OrderOptions) -> list[str]:
     """Return the ids of the orders that have no work left. Only a daemon knows them."""
     match daemon_client.ask(options.socket_of(given.config, given.overrides), "orders"):

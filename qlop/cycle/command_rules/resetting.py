@@ -50,7 +50,8 @@ def check(target: Target, stored: Orders, at: datetime) -> None:
             "Restart it. If it does not shut down, use Stop and then Start in PVE.",
         )
     last = stored.restarts.get(want.replica)
-    if last is not None and last.reset and at < last.at + urgent_reset.RESET_WITHIN:
+    is_recent = last is not None and last.reset and at < last.at + urgent_reset.RESET_WITHIN
+    if last and is_recent and not urgent_reset.has_failed(last, target.builder.inputs):
         # After a lost answer, or a colleague's click, a second reset would interrupt the boot.
         raise CommandError(
             f"{last.by} has just ordered a reset of {want.name}.",

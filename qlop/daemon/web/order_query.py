@@ -4,6 +4,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 
+from qlop.adapters.journal import order_json
 from qlop.daemon.web import bug_query
 from qlop.daemon.web.bodies import orders_answer
 from qlop.model.status.guest_record import GuestRecords
@@ -18,11 +19,15 @@ from qlop.reporting.render.order_progress import Followed, OrderProgress
 
 
 def in_force(view: View) -> Answer:
-    """Return the orders that are in force or planned."""
+    """Return the orders that are in force or planned, and apart from them the failed ones."""
     with _reading():
         orders = bug_query.orders_in_force(view.active_orders, view.orders, view.now)
     finished = bug_query.finished_ids(orders, view)
-    return orders_answer(orders, book=view.order_book(), finished=[*finished])
+    failed = view.status.failed_orders if view.status else ()
+    records: Plain = [order_json.encode(failure.order) for failure in failed]
+    return orders_answer(
+        orders, book=view.order_book(), finished=[*finished], failed_records=records
+    )
 
 
 def silenced(view: View) -> Answer:

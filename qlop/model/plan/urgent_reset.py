@@ -22,6 +22,15 @@ _BOOTS = frozenset({"qmstart", "qmreset", "qmreboot", "qmrollback"})
 
 def why_lapsed(order: Restart, inputs: PlanInput) -> str:
     """Return why an urgent reset that was not sent must no longer be, empty if it may be."""
+    if why := why_needless(order, inputs):
+        return why
+    if order.is_urgent and inputs.now >= order.at + RESET_WITHIN:
+        return "That was not possible within two minutes."
+    return ""
+
+
+def why_needless(order: Restart, inputs: PlanInput) -> str:
+    """Return why the VM of an urgent reset no longer needs it, empty if it does."""
     if not order.is_urgent:
         return ""
     guest = inputs.observed.guests.get(order.vmid)
@@ -43,9 +52,15 @@ def why_lapsed(order: Restart, inputs: PlanInput) -> str:
         is_this_reset = does(action, Verb.RESET, order.name or "") and unsent.at >= order.at
         if is_this_reset and unsent.error == "conflict":
             return sentence(f"The last look before the reset showed: {unsent.message}")
-    if inputs.now >= order.at + RESET_WITHIN:
-        return "That was not possible within two minutes."
     return ""
+
+
+def has_failed(order: Restart, inputs: PlanInput) -> bool:
+    """Return whether the attempt of a reset is known to have failed."""
+    for action, failure in inputs.history.failures.items():
+        if does(action, Verb.RESET, order.name or "") and failure.at >= order.at:
+            return True
+    return False
 
 
 def running_restart(vmid: VmId, inputs: PlanInput) -> Inflight | None:

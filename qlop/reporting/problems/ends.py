@@ -26,7 +26,7 @@ from qlop.model.status.problem import DOWN, Proof
 from qlop.model.status.status import ObjectStatus, Status, SubjectStatus
 from qlop.model.subject import Subject, SubjectKind
 from qlop.model.verdict import Hold, held_in
-from qlop.reporting.problems import bugs, guest_ends, hold_ends, snapshots, space
+from qlop.reporting.problems import bugs, guest_ends, hold_ends, orders, snapshots, space
 from qlop.watch.risks.show import in_daemon as risks
 
 _AFTER_MOUNT_CHECK = frozenset({Hold.RUN_FAILED, Hold.NO_CAPACITY})
@@ -166,14 +166,9 @@ class Evidence:
             case Proof.PROTECTION:
                 report = status.protections
                 return not (report.is_reading or key in report.breakages or key in report.mended)
-            case (
-                Proof.NONE
-                | Proof.CLUSTER
-                | Proof.NODES
-                | Proof.MANIFESTS
-                | Proof.JOBS
-                | Proof.NEVER
-            ):
+            case Proof.CLUSTER:
+                return key.startswith(orders.FAILED)
+            case Proof.NONE | Proof.NODES | Proof.MANIFESTS | Proof.JOBS | Proof.NEVER:
                 return False
             case _ as never:
                 assert_never(never)

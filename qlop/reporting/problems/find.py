@@ -118,6 +118,7 @@ def _add_facts(found: _Found, status: Status, now: datetime) -> None:
         found.add("the age of backups", lambda: backups.problems(status))
         found.add("the readiness for a failover", lambda: survive.problems(status, now, down))
         found.add("the held changes", lambda: holds.problems(status, now, down))
+        found.add("the failures of orders", lambda: orders.failures(status))
         found.add("the timed snapshots", lambda: snapshots.problems(status))
         found.add("the certificates", lambda: certificates.problems(status, records(), now))
         found.add("the locks of guests", lambda: guests.locks(status, records()))

@@ -1,4 +1,4 @@
-"""Find the orders that a person has left on. Other orders end when they are carried out."""
+"""Find the orders that a person has left on, or that have failed. Others end when they are done."""
 
 from collections.abc import Iterable
 from typing import assert_never
@@ -8,12 +8,15 @@ from qlop.model.orders.endless import written_end
 from qlop.model.orders.orders import Approve, BreakGlass, Freeze, ScopeKind, Silence, Suspend
 from qlop.model.orders.silence import command_to_end, given_with, suspended_scope
 from qlop.model.status.needs import Need
-from qlop.model.status.problem import Batch, Delay, Problem, Proof
+from qlop.model.status.problem import Batch, Delay, Problem, Problems, Proof
 from qlop.model.status.status import Status, SubjectStatus
 from qlop.model.status.topic import Topic
 from qlop.model.times.local_time import utc_text
 from qlop.model.verdict import held_in
 from qlop.reporting.descriptions.order import silence_subject, subject_of, what_text
+
+FAILED = "order-failed/"
+"""The beginning of the key of a failure. A person can end it, and that has resolved nothing."""
 
 _Lasting = Freeze | Suspend | Silence | BreakGlass | Approve
 
@@ -33,6 +36,24 @@ def problems(status: Status, others: Iterable[Problem]) -> list[Problem]:
         for order in found
         if not isinstance(order, Approve) or (order.since and subject_of(order) not in told)
     ]
+
+
+def failures(status: Status) -> Problems:
+    """Yield the orders whose job is not done, and that qlop does not try again."""
+    for failed in status.failed_orders:
+        order = failed.order
+        title = f'The order "{what_text(order)}" by {order.by} has failed.'
+        yield Problem(
+            key=FAILED + order.id,
+            code="order-failed",
+            subjects=(failed.guest,),
+            title=title,
+            message=f"{title} {failed.why} qlop does not try again.",
+            below_title=f"{failed.why} qlop does not try again.",
+            remedy=Remedy("Give it again, or end it: ", command_to_end([order.id]), "."),
+            proof=Proof.CLUSTER,
+            order=order.id,
+        )
 
 
 def _problem(order: _Lasting, status: Status, *, has_silence: bool) -> Problem:

@@ -1,7 +1,9 @@
 """Tell of each timed snapshot, and ask about those that qlop may not delete by itself."""
 
 from qlop.model.messages.remedy import Remedy, command
+from qlop.model.messages.text import sentence
 from qlop.model.orders.timed_snapshot import SnapshotState, TimedSnapshot
+from qlop.model.reading import Unknown
 from qlop.model.status.needs import Need
 from qlop.model.status.problem import Delay, Problem, Problems, Proof
 from qlop.model.status.status import Status
@@ -17,9 +19,9 @@ _TITLES = {
 
 
 def problems(status: Status) -> Problems:
-    """Yield a problem for each timed snapshot that qlop can see."""
+    """Yield a problem for each timed snapshot that qlop can see, or has to delete."""
     for timed in status.timed_snapshots:
-        if timed.state is SnapshotState.UNKNOWN:
+        if timed.state is SnapshotState.UNKNOWN and not timed.order.deletes:
             continue
         title = _TITLES.get(timed.state, "").format(guest=timed.guest)
         yield Problem(
@@ -28,13 +30,24 @@ def problems(status: Status) -> Problems:
             subjects=(timed.guest,),
             need=Need.PERSON if title else Need.INTENDED,
             title=title,
-            message=timed.message,
+            message=_message(timed, status),
             remedy=remedy(timed),
             topic=Topic.APPROVALS,
             delay=Delay.NONE,
             proof=Proof.SNAPSHOT,
             snapshot=timed,
         )
+
+
+def _message(timed: TimedSnapshot, status: Status) -> str:
+    if timed.state is not SnapshotState.UNKNOWN:
+        return timed.message
+    order = timed.order
+    guest = status.guests.get(order.vmid)
+    why = timed.message
+    if guest is not None and isinstance(guest.snapshots, Unknown):
+        why = sentence(f"qlop can't read the snapshots: {guest.snapshots.reason}")
+    return f"Snapshot {order.snapshot} may still exist, although {order.by} has ordered its deletion. {why}"
 
 
 def _key(timed: TimedSnapshot) -> str:

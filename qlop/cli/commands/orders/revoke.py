@@ -77,6 +77,9 @@ def revoke(
     if not names:
         return _revoke(_only_freezes(active, given), given, as_json=as_json)
     typed = [*dict.fromkeys(names)]
+    # Only its id ends a failed order, so that a name still means the order in force.
+    failed = order_options.failed_orders(given)
+    active = [*active, *(order for order in failed if order.id in typed and order not in active)]
     if stay and any(order.id in typed for order in active):
         raise typer.BadParameter("--stay needs the name of a node, not the id of an order")
     if stay and len(typed) > 1:

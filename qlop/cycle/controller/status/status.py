@@ -100,7 +100,7 @@ def objects(history: History, observed: Observed, plan: Plan) -> tuple[ObjectSta
 def orders(inputs: PlanInput) -> tuple[Order, ...]:
     """Return the active orders. Orders that apply only once are left out after that."""
     active = in_force(inputs.orders, inputs.now)
-    return tuple(order for order in active if not _is_used(order, inputs))
+    return tuple(order for order in active if not is_spent(order, inputs))
 
 
 def silences(inputs: PlanInput) -> tuple[kind.Silence, ...]:
@@ -115,7 +115,7 @@ def _still_answers(order: kind.Approve, inputs: PlanInput) -> bool:
     return any(key.startswith(OF_STORAGE) and note.approval == order.action for key, note in notes)
 
 
-def _is_used(order: Order, inputs: PlanInput) -> bool:
+def is_spent(order: Order, inputs: PlanInput) -> bool:
     """Return whether an order that applies only once was used."""
     history = inputs.history
     match order:
