@@ -35,7 +35,7 @@ from qlop.cycle.controller.manifests.active import KnownManifests
 from qlop.cycle.controller.manifests.reader_process import ManifestProcess
 from qlop.cycle.controller.open_problems import OpenProblems
 from qlop.cycle.controller.own_files import OwnFiles
-from qlop.cycle.controller.prediction import foresight, missing_privileges, preview
+from qlop.cycle.controller.prediction import foresight, missing_privileges, order_preview, preview
 from qlop.cycle.controller.status.comparison import comparison
 from qlop.cycle.controller.uptime_file import UptimeFile
 from qlop.daemon.web import (
@@ -80,6 +80,7 @@ from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.observed.usage import Usage, UsageSeries
 from qlop.model.orders import limits
 from qlop.model.orders.orders import Head, Order
+from qlop.model.plan.plan import Plan
 from qlop.model.plan.preview import Preview, Review
 from qlop.model.reading import Known, Unknown
 from qlop.model.secrets.masking import Masker
@@ -595,6 +596,13 @@ class Daemon:
             )
             token = parts.settings.api.token_id
             return await missing_privileges.with_warnings(found, parts.api, token, token)
+
+    async def plan_with(self, orders: Sequence[Order]) -> Plan:
+        """Return the plan that more orders would give."""
+        assert self._parts is not None, "the cluster was observed"
+        cycle = partial(self._parts.triggers.request_cycle, "preview of an order")
+        async with self._planning:
+            return await order_preview.beside_cycles(self._parts.cycle_runner, orders, cycle)
 
     async def usage_series(
         self, guest: ObservedGuest, period: str

@@ -13,7 +13,7 @@ with ``real`` and ``slow``. ``pvesim/src/pvesim/inherited.yaml`` describes the g
 
 import contextlib
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Awaitable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from datetime import datetime
 from pathlib import Path
@@ -131,6 +131,10 @@ class InheritedSite(Office):
     def give(self, orders: Sequence[Order]) -> None:
         """Give orders as the page does."""
         self._beside(self._daemon.give(orders))
+
+    def awaited[Result](self, work: Awaitable[Result]) -> Result:
+        """Return the result of a request of the page. The daemon runs meanwhile."""
+        return self._beside(work)
 
     def ask_for_cycle(self) -> None:
         self._daemon.trigger()

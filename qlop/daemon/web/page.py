@@ -15,6 +15,7 @@ from qlop.daemon.web import (
     hidden_notes,
     history_query,
     journal_threads,
+    move_preview,
     page_orders,
 )
 from qlop.daemon.web.authorization import Caller, Refusal, Right
@@ -109,6 +110,7 @@ class Page:
             web.get("/page/plots", self._plots),
             web.get("/page/restore", self._restore),
             web.post("/page/fuses", self._fuses),
+            web.post("/page/drain", self._drain),
             web.post("/page/orders", self._give),
         ]
 
@@ -239,6 +241,15 @@ class Page:
             raise web.HTTPConflict(text=view.local(line.printable(str(error)))) from None
         rows = [{"message": fuse.message, "messages": held_by(fuse)} for fuse in fuses]
         return _answer(view, fuses=rows, fingerprints=page_orders.fingerprints(fuses))
+
+    async def _drain(self, request: web.Request) -> web.Response:
+        """Answer with the moves that a drain, or its end, would begin. No order is stored."""
+        by, form, view = await self._confirmed(request)
+        try:
+            lines = await move_preview.lines(self._control, form, view, by=by)
+        except (ValueError, PortError) as error:
+            raise web.HTTPConflict(text=view.local(line.printable(str(error)))) from None
+        return _answer(view, lines=line.document(lines))
 
     async def _expected_fuses(self, form: page_orders.Form, view: View) -> Sequence[TrippedFuse]:
         assert view.status is not None, "a dialog is refused without a status"

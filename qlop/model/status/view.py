@@ -216,6 +216,13 @@ class Control(Protocol):
             PortError: if these manifests need data that was not read.
         """
 
+    async def plan_with(self, orders: Sequence[Order]) -> Plan:
+        """Return the plan that more orders would give. They are not stored.
+
+        Raises:
+            PortError: if the cluster can't be read completely, or the manifests have errors.
+        """
+
     @property
     def edits(self) -> Edits:
         """Return what edits the manifests for people."""

@@ -2,6 +2,7 @@
 
 import { ListSection, Message, html } from "./elements.js";
 import { ago, clock, day, t, time, zoneName } from "./format.js";
+import { DrainPreview } from "./move_preview.js";
 import { shownName } from "./names.js";
 import { Refusal, announce, ask, state, update } from "./state.js";
 import { Component, createRef } from "./vendor/preact.js";
@@ -57,8 +58,8 @@ function wordsFor({ kind, target, approval, risk, night = state.site.tonight }) 
     restart: [t("Restart"), t("The guest is shut down and started again. Its users are disconnected meanwhile.")],
     suspend: [t("Suspend changes"), t("qlop does not change, start or heal this guest for the chosen time. The guest itself is not paused.")],
     silence: [t("Silence"), t("qlop sends no message about outages for the chosen time. They stay visible, and are sent if they last longer. Messages about backups and lost data are always sent.")],
-    drain: [t("Drain"), t("qlop moves the guests of this node to other nodes, and places no new guests on it.")],
-    undrain: [t("End drain"), t("The guests return to this node.")],
+    drain: [t("Drain"), t("qlop places no new guests on this node, and moves its guests away as far as it can.")],
+    undrain: [t("End drain"), t("qlop uses this node again, and moves its guests back as far as it can.")],
     accept: [t("Accept risk"), t("The risk stays visible, with your reason. It no longer needs you, and qlop sends no message about it.")],
     revoke: [t("End order"), t("The order ends now. An action that has started continues.")],
   }[kind];
@@ -228,6 +229,7 @@ export class OrderDialog extends Component {
         ${approval && (approval.undo && kind === "refuse" ? changeByHand(approval) : change(approval))}
         ${kind === "restore" && offeredBackup(offer)}
         <p>${effect}</p>
+        ${["drain", "undrain"].includes(kind) && html`<${DrainPreview} kind=${kind} target=${order.target} />`}
         ${seen?.content.guest && restartEffects(seen.content.guest)}
         ${kind === "silence" && !state.site.only_watches && html`<p>${t("qlop still starts and heals the guests that it manages. To stop that too, suspend the guest.")}</p>`}
         ${foreseen?.fuses.length > 0 && fuseQuestion(foreseen)}

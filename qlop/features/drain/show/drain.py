@@ -1,6 +1,7 @@
 """Show the progress of drains, and which guests can't move or would have no place."""
 
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
 from datetime import timedelta
 
 from qlop.model.features.drain import (
@@ -19,6 +20,7 @@ from qlop.model.subject import Subject, SubjectKind
 from qlop.model.text.duration import age_text
 from qlop.model.text.line import Line, Span, Tone, line
 from qlop.model.units import counted, rounded_size
+from qlop.model.verdict import Hold
 
 _SUMMARIES = {
     DrainState.DRAINED: "{subject}is drained: it has no guests.",
@@ -43,6 +45,21 @@ def drain_lines(drains: Iterable[NodeDrain]) -> list[Line]:
         lines.append(line("  ", Span(summary_text(drain), Tone.STRONG), cause))
         lines += [shown for guest in drain.guests for shown in guest_lines(guest)]
     return lines
+
+
+def without_approval_ids(drain: NodeDrain, later: str) -> NodeDrain:
+    """Return a drain that is only planned. Nobody can approve its moves yet, which ``later`` says."""
+    guests = (
+        replace(guest, remedy=later) if guest.hold in {Hold.APPROVAL, Hold.FUSE} else guest
+        for guest in drain.guests
+    )
+    return replace(drain, guests=tuple(guests))
+
+
+def preview_lines(drain: NodeDrain) -> list[Line]:
+    """Return how a drain, or the way back, would begin."""
+    what = "return" if drain.state is DrainState.RETURNING else "drain"
+    return [line(f"The {what} would begin like this:"), *drain_lines([drain])]
 
 
 def step_lines(steps: Sequence[MaintenanceStep]) -> list[Line]:

@@ -17,7 +17,7 @@ from qlop.cli.order_options import OrderOptions
 from qlop.cli.terminal import CommandError
 from qlop.features.drain.run.maintenance_file import MaintenanceFile
 from qlop.features.drain.run.read_ceph import CephState, read_ceph
-from qlop.features.drain.show.drain import drain_lines, guest_lines
+from qlop.features.drain.show.drain import guest_lines, preview_lines, without_approval_ids
 from qlop.model.features.drain import BY_MANIFEST, DrainState, MoveState, NodeDrain
 from qlop.model.ids import NodeName, VmId
 from qlop.model.orders.active_orders import not_revoked, orders_of
@@ -104,20 +104,11 @@ def drain(
         inputs, plan = asyncio.run(read_with([order], given))
         (found,) = (planned for planned in plan.drains if planned.node == node)
         later = f"Start the drain first: `qlop drain {node}`. It shows how to approve this move."
-        guests = (
-            replace(one, remedy=later) if one.hold in {Hold.APPROVAL, Hold.FUSE} else one
-            for one in found.guests
-        )
-        found = replace(found, guests=tuple(guests))
+        found = without_approval_ids(found, later)
         if as_json:
             terminal.show_json(json_value(found))
         else:
-            terminal.show(
-                [
-                    line("Dry run: nothing is changed. The drain would begin like this:"),
-                    *drain_lines([found]),
-                ]
-            )
+            terminal.show([line("Dry run: nothing is changed."), *preview_lines(found)])
         online = [*filter(inputs.observed.is_online, inputs.observed.nodes)]
         code = _check_reboot(found, online, given)
         is_blocked = any(guest.state is MoveState.BLOCKED for guest in found.guests)
