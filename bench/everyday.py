@@ -79,8 +79,7 @@ def _in_turns(job: Job, sites: Mapping[str, Site], rounds: int) -> dict[str, Cos
     costs: dict[str, list[Cost]] = {kind: [] for kind in sites}
     for turn in range(rounds):
         for kind, site in sites.items():
-            if job.before:
-                everyday_jobs.command(site, job.before, turn)
+            job.prepare(site, turn)
             site.await_idle(0.05 if job.is_route else 1.0)
             costs[kind].append(site.cost(partial(job.run, site, turn)))
             if job.after:

@@ -20,6 +20,8 @@ class Job:
     before: str = ""
     after: str = ""
     """Commands that are not measured."""
+    needs_change: bool = False
+    """A change of the guest waits for an approval."""
 
     @property
     def is_route(self) -> bool:
@@ -30,6 +32,13 @@ class Job:
     def is_about_one_guest(self) -> bool:
         """Return whether this is a command that needs no facts about other guests."""
         return not self.is_route and "NAME" in self.name
+
+    def prepare(self, site: Site, turn: int) -> None:
+        """Do what must come before the job."""
+        if self.needs_change:
+            site.add_memory(_for_turn("NAME", turn))
+        if self.before:
+            command(site, self.before, turn)
 
     def run(self, site: Site, turn: int) -> None:
         """Do the job, and check that it was no early error."""
@@ -66,6 +75,8 @@ JOBS: Final = (
     Job("backups", "NAME"),
     Job("backups NAME", "nas"),
     Job("patching"),
+    Job("healing", "healing"),
+    Job("restore NAME --dry-run", "NAME", "--swap"),
     Job("handbook", "handbook"),
     Job("new", "kind: Service", "fresh --dry-run --backup none"),
     Job("drain --dry-run", "vm-", "pve2"),
@@ -86,7 +97,8 @@ JOBS: Final = (
             *("/page/labels", "/page/silenced"),
         ),
     ),
-    # These two change the cluster, so they come last.
+    # These change the cluster, so they come last.
+    Job("approve NAME", "NAME", "--yes --pass-fuse --from 23:59", needs_change=True),
     Job("snapshot NAME", "NAME", "--for 1d --no-wait"),
     Job("backup NAME", "NAME", "--storage nas --no-wait"),
 )

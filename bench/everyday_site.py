@@ -1,6 +1,7 @@
 """Run a site with a daemon and a slow PVE, and measure what one job costs there."""
 
 import compileall
+import json
 import subprocess
 import sys
 import time
@@ -62,6 +63,18 @@ class Site:
         if status != 200:
             raise RuntimeError(f"{path} has failed with {status}: {body[:500]!r}")
         return body.decode()
+
+    def add_memory(self, guest: str) -> None:
+        """Edit the manifest of a guest, and wait until the daemon asks for its reboot."""
+        (manifest,) = (self.served.directory / "desired-state").rglob(f"{guest}.yaml")
+        manifest.write_text(manifest.read_text().replace("memory: 2GiB", "memory: 3GiB"))
+        deadline = time.monotonic() + PATIENCE_S / 10
+        while guest not in str(json.loads(self.get("/status"))["asks"]):
+            if time.monotonic() > deadline:
+                raise RuntimeError(
+                    f"the daemon does not ask for the reboot: {self.get('/plan?as=text')}"
+                )
+            time.sleep(0.5)
 
     @contextmanager
     def running(self, name: str) -> Iterator[None]:

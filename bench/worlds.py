@@ -139,10 +139,11 @@ TAG, TAGGED = "night", 50
 
 
 def spec_with_tag(guests: int) -> ClusterSpec:
-    """Return ``spec_with_reader``, in which the last 50 guests also have ``TAG``."""
+    """Return ``spec_with_reader``, in which the last 50 guests have ``TAG`` and 20 GiB of data."""
     spec = spec_with_reader(guests)
+    options = {"tags": f"bench;{TAG}", "scsi0": "local-lvm:20"}
     tagged = [
-        replace(guest, config={**guest.config, "tags": f"bench;{TAG}"})
+        replace(guest, config={**guest.config, **options}, used_gib=20)
         for guest in spec.guests[-TAGGED:]
     ]
     return replace(spec, guests=[*spec.guests[:-TAGGED], *tagged])
