@@ -56,11 +56,13 @@ def show(
     as_json: bool = False,
     markdown: bool = False,
     strict: bool = False,
-    fail_on_removal: bool = False,
+    fail_on_removal: bool | None = None,
 ) -> int:
     """Show a plan, and return the exit code. A check that fails says why, first in a comment."""
     document = reply.document if isinstance(reply.document, dict) else {}
     text = str(document.pop("markdown", ""))
+    if fail_on_removal is None:
+        fail_on_removal = strict and bool(document.get("is_compared"))
     failure = _failure(document, strict=strict, fail_on_removal=fail_on_removal)
     if as_json:
         terminal.show_json(document)

@@ -15,7 +15,7 @@ from qlop.cli.terminal import CommandError
 from qlop.cycle.command_rules.answers import is_answered
 from qlop.cycle.controller.cycle import CycleResult, CycleRunner
 from qlop.cycle.controller.manifests.cached import CachedManifests
-from qlop.cycle.controller.prediction import missing_privileges
+from qlop.cycle.controller.prediction import between_copies, missing_privileges
 from qlop.cycle.controller.prediction.comparison import compared
 from qlop.cycle.controller.prediction.preview import problem_of, with_future
 from qlop.cycle.observer.observer import ObserverCache
@@ -107,9 +107,10 @@ def read_preview(
                 is_planned = base is not None and base.revision == result.status.revision
                 if (base is None or is_planned) and not problem_of(result):
                     base = await earlier_manifests.find(own, directory, result, daemon) or base
-                found = with_future(result, parts.past, base)
+                shown = between_copies.planned(result) if isinstance(reviewed, Known) else result
+                found = with_future(shown, parts.past, base)
                 if reviewed is not None:
-                    found = compared(found, result.inputs, reviewed, parts.past)
+                    found = compared(found, shown.inputs, reviewed, parts.past)
                 return result, await missing_privileges.with_warnings(
                     found, parts.api, own.api.token_id, daemon.token_id
                 )

@@ -589,10 +589,20 @@ class Daemon:
         parts = self._parts
         async with self._planning:
             manifests = KnownManifests(await self._manifests.preview(tree))
+            base = None
+            # The server may have a merge that is not in force yet. It is not part of this request.
+            if tree.base and last.status.commit and tree.base != last.status.commit.id:
+                base = (await self._manifests.preview(await self.manifests_at(tree.base))).desired
             runner = parts.cycle_runner
             cycle = partial(parts.triggers.request_cycle, "preview of a plan")
             found = await preview.beside_cycles(
-                runner, manifests, parts.past, SystemIds(), review=review, request_cycle=cycle
+                runner,
+                manifests,
+                parts.past,
+                SystemIds(),
+                review=review,
+                request_cycle=cycle,
+                base=base,
             )
             token = parts.settings.api.token_id
             return await missing_privileges.with_warnings(found, parts.api, token, token)

@@ -69,9 +69,18 @@ def load(source: GitSource) -> SourceTree:
     """
     try:
         commit = commit_of(source)
-        return replace(_as_merged(source, commit), commit=commit)
+        return replace(_as_merged(source, commit), commit=commit, base=_base_of(source, commit))
     except GitError as error:
         return refused(source, error)
+
+
+def _base_of(source: GitSource, commit: Commit) -> str:
+    """Return the base of a source, unless that contains the commit already."""
+    base = source.base
+    if not base or isinstance(base, Unknown):
+        return ""
+    adds = _git(source, "rev-list", "--ignore-missing", "--max-count=1", commit.id, f"^{base}")
+    return base if adds else ""
 
 
 def _as_merged(source: GitSource, commit: Commit) -> SourceTree:
@@ -84,7 +93,7 @@ def _as_merged(source: GitSource, commit: Commit) -> SourceTree:
     if not names:
         return _load(source, commit, commit.id)
     lacks = f"This revision lacks newer changes of {counted(len(names), 'file')}"
-    if not _git(source, "rev-list", "--max-count=1", commit.id, f"^{base}"):
+    if not _base_of(source, commit):
         # An earlier commit has nothing to merge. A person asks what a return to it would do.
         return _with_warning(source, commit, f"{lacks}. The plan undoes them.", hint="")
     with tempfile.TemporaryDirectory(prefix="qlop-merge-") as objects:

@@ -55,14 +55,14 @@ def test_commit_is_told_from_a_reboot_that_waits(tmp_path: Path) -> None:
         without_repository = {**site.environment}
         del without_repository["QLOP_GIT_URL"]
         check_clone = ("plan", str(clone.directory), "--strict")
-        alone = served.run(without_repository, *check_clone)
+        alone = served.run(without_repository, *check_clone, "--fail-on-removal")
         assert (alone.returncode, "Set QLOP_GIT_URL" in alone.stdout) == (1, True), alone
         assert served.run(site.environment, *check_clone).returncode == 2
-        assert served.run(without_repository, *check_clone, "--no-fail-on-removal").returncode == 2
+        assert served.run(without_repository, *check_clone).returncode == 2
 
         clone.push({"late.yaml": service("late")})
         assert plan("backup", "--fail-on-removal").returncode == 2  # A merge keeps the service.
         clone.push({"db.yaml": "kind: ["})
-        unknown = plan("backup")
+        unknown = plan("backup", "--fail-on-removal")
 
     assert (unknown.returncode, "**Removals are unknown:**" in unknown.stdout) == (1, True)

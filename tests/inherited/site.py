@@ -168,14 +168,18 @@ class InheritedSite(Office):
         return self.clone / f"{name}.yaml"
 
     def add(self, name: str, text: str) -> None:
-        """Merge YAML into the ``spec`` of a manifest, and push it. ``key: null`` removes a key."""
+        """Edit a manifest, and push it."""
         self.type("git pull -q")
+        self.edit(name, text)
+        self.push(f"Edit {name}")
+
+    def edit(self, name: str, text: str) -> None:
+        """Merge YAML into the ``spec`` of a manifest in the clone. ``key: null`` removes a key."""
         document = yaml.safe_load(self.manifest(name).read_text())
         document["spec"] = _merged(document["spec"], yaml.safe_load(text))
         self.manifest(name).write_text(yaml.dump(document, Dumper=_Dumper, sort_keys=False))
         loaded = load(files.load(self.clone))
         assert loaded.desired is not None, loaded.findings
-        self.push(f"Edit {name}")
 
     def push(self, subject: str) -> None:
         """Commit all files of the clone."""

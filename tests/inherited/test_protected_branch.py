@@ -305,3 +305,68 @@ def test_checks_of_discover_wait_in_a_branch(tmp_path):
 
         assert "reportOnly" in site.in_git("erp-db.yaml")
         assert (branches(site), branch in shown(site)) == ([], False)
+
+
+@pytest.mark.parametrize("edited_first", [False, True])
+def test_further_edit_leaves_a_kept_job_in_the_branch(tmp_path, edited_first):
+    with adopted(tmp_path, "erp-app", keeps=True, privileges=["BACKUP_JOBS"]) as site:
+        site.add("erp-app", "backup: {storage: nas, schedule: '02:00'}")
+        protection.protect(tmp_path / "cluster.git")
+        site.sleep_through(KEPT_S)
+        (job,) = [name for name in site.cluster.world.jobs if "qlop" in name]
+        site.in_api("PUT", f"/cluster/backup/{job}", schedule="03:00")
+        site.sleep_through(900)
+        if edited_first:
+            edit(site, tags="finance;qlop")
+            assert "03:00" not in server(site, "show", f"{BRANCH}:erp-app.yaml")
+        site.type("qlop keep erp-app")
+
+        edit(site, onboot="0")
+
+        assert "03:00" in server(site, "show", f"{BRANCH}:erp-app.yaml")
+        assert "qlop keep erp-app" in shown(site)
+        site.type("qlop keep erp-app")
+        proposed = server(site, "show", f"{BRANCH}:erp-app.yaml")
+        assert ("03:00" in proposed, "onBoot: false" in proposed) == (True, True)
+
+
+def test_needless_branch_with_a_commit_of_a_person_is_named_until_it_is_gone(tmp_path):
+    with protected(tmp_path) as site:
+        edit(site, onboot="0")
+        site.type("echo Ours >README")
+        site.push("Add a file")
+        site.type(  # The button "Update branch".
+            f"git fetch -q && git switch -q {BRANCH} && git merge -q --no-edit main"
+            " && git push -q 2>/dev/null && git switch -q main"
+        )
+
+        merge(site, MERGES["squash"])
+
+        assert branches(site) == [BRANCH]
+        assert f"{BRANCH} is no longer needed" in shown(site, "qlop status --all")
+        site.type(f"git push -q origin :{BRANCH} 2>/dev/null")
+        site.sleep_through(180)
+        assert "no longer needed" not in shown(site, "qlop status --all")
+
+
+def test_check_of_a_kept_pending_value_interrupts_nobody(tmp_path):
+    with protected(tmp_path) as site:
+        edit(site, memory="12288")
+
+        comment = shown(site, f"qlop plan --revision {BRANCH} --strict --markdown")
+
+        assert (site.exit_code, "Users will be interrupted" in comment) == (2, False)
+
+
+def test_squashed_checks_are_merged_although_their_file_has_changed(tmp_path):
+    branch = "qlop/main/erp-db_checks"
+    with protected(tmp_path, "erp-db") as site:
+        site.type("qlop discover erp-db --yes")
+        manifest = site.manifest("erp-db")
+        manifest.write_text(manifest.read_text().replace("onBoot: true", "onBoot: false"))
+        site.push("No boot")
+        assert branches(site) == [branch]
+
+        merge(site, MERGES["squash"].replace(BRANCH, branch))
+
+        assert (branches(site), "not in force yet" in shown(site)) == ([], False)

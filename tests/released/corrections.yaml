@@ -151,8 +151,8 @@
 # Scripts
 
 - gain: >-
-    `qlop plan --strict` fails only for what the commit adds, so one held guest no longer fails the requests of everybody. It also fails
-    for a removal, and with 1 if it can't find out about removals. A comment whose check fails begins with the reason.
+    `qlop plan --strict` fails only for what the commit adds, so one held guest no longer fails the requests of everybody. If it has a
+    commit to compare with, it also fails for a removal. A comment whose check fails begins with the reason.
   step: >-
     Add `--no-fail-on-removal` where a removal is intended. Without a daemon, set `QLOP_GIT_URL`, so that qlop has a commit to compare
     with.

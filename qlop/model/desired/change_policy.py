@@ -66,6 +66,17 @@ class ChangePolicy:
     keeps_by_hand: bool = False
     """A change in PVE goes into the manifest without a question, if nothing speaks against it."""
 
+    def unasked_interruptions(self) -> tuple[str, ...]:
+        """Return the words for the interruptions that need no approval."""
+        words = {
+            Impact.REBOOT: "reboots",
+            Impact.DISCONNECT: "disconnects",
+            Impact.DOWNTIME: "downtime",
+            Impact.DATA_LOSS: "loss of data",
+        }
+        unasked = {ChangeMode.DO, ChangeMode.WINDOW}
+        return tuple(word for impact, word in words.items() if self.of_impact(impact) in unasked)
+
     def of_impact(self, impact: Impact) -> ChangeMode:
         """Return the mode for a change with this impact.
 

@@ -52,6 +52,8 @@ class SourceTree:
     """The unfinished git operation that may still change the files. Empty if there is none."""
     commit: Commit | None = None
     """The commit that contains the files, None if they were read from a directory."""
+    base: str = ""
+    """The revision into which the commit would be merged. Empty if it is a part of it already."""
 
     def with_files(self, texts: Mapping[str, str]) -> SourceTree:
         """Return the tree with more files, whose paths are the keys of ``texts``."""

@@ -30,6 +30,13 @@ class Purpose:
     """The name of the guest, or the VMID of a new one."""
     version: str = ""
     """For ``KEEP``: it identifies the changes."""
+    has_around: bool = False
+    """For ``KEEP``: a person has also kept a job, a move or a deleted snapshot."""
+
+    @property
+    def keeps_around(self) -> bool:
+        """Return whether the commit has more than the changes of the guest itself."""
+        return self.has_around or self.kind is Kind.AROUND
 
     def may_replace(self, earlier: Purpose) -> bool:
         """Return whether a commit supersedes an earlier one, so that nobody loses an edit."""

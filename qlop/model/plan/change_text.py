@@ -1,7 +1,7 @@
 """Describe the changes of a planned action in the words of the manifests.
 
-Tables show all values except notes. Sentences that reach the journal or a notification also leave
-out the values that may be secret.
+Tables show no notes, and no command line that is only in PVE. Sentences that reach the journal or a
+notification leave out all values that may be secret.
 """
 
 import re
@@ -13,6 +13,8 @@ from qlop.model.archives.retention import parse_retention
 from qlop.model.cluster.cluster_object import HA_MODE
 from qlop.model.guest import wording
 from qlop.model.guest.guest import GuestKind
+from qlop.model.guest.option_rule import Shown
+from qlop.model.guest.option_table import options_where
 from qlop.model.guest.wording import NONE, Wording
 from qlop.model.observed.ha_objects import RUN_ON
 from qlop.model.plan.plan import NOTES, Change, PlannedObject, ProposedAction
@@ -25,6 +27,8 @@ WITH_REBOOT = "will take effect with a reboot"
 Step = ProposedAction | PlannedObject
 
 HIDDEN_NOTES = "(not shown)"
+_PRIVATE = options_where(lambda rule: rule.shown is Shown.NEVER)
+"""The present values of these options may have a password that is not in git."""
 _OWN_FIELDS = frozenset({"owner mark", "smbios1"})
 """qlop recognizes its guests by these fields. They tell people nothing."""
 _OBJECT_KEYS: Mapping[SubjectKind, Mapping[str, str]] = {
@@ -42,10 +46,15 @@ _INTERVAL = re.compile(r"\*/(\d+)(:00)?")
 
 
 def shown(changes: Iterable[Change]) -> list[Change]:
-    """Return changes without the text of notes. Plans end up in pull requests and logs.
+    """Return changes without private texts from PVE. Plans end up in pull requests and logs."""
+    return [
+        replace(change, old=change.old and HIDDEN_NOTES) if change.field in _PRIVATE else change
+        for change in _without_notes(changes)
+    ]
 
-    The new text too may be from people: a revert or a successor gets their notes.
-    """
+
+def _without_notes(changes: Iterable[Change]) -> list[Change]:
+    """Hide both texts. The new one too may be from people: a revert gets their notes."""
     return [
         replace(change, old=change.old and HIDDEN_NOTES, new=change.new and HIDDEN_NOTES)
         if change.field == NOTES
@@ -56,12 +65,13 @@ def shown(changes: Iterable[Change]) -> list[Change]:
 
 def of_guest(kind: GuestKind, changes: Iterable[Change]) -> Iterator[tuple[Change, Wording]]:
     """Yield each key that differs in a guest, with the change that it belongs to."""
-    for change in shown(changes):
+    for change in _without_notes(changes):
         if " " in change.field or change.field == "source":  # No option of PVE.
             yield change, Wording(change.field, change.old, change.new)
         else:
             for key in wording.translate(kind, change.field, change.old, change.new):
-                yield change, key
+                is_private = change.field in _PRIVATE and key.old not in {"", NONE}
+                yield change, replace(key, old=HIDDEN_NOTES) if is_private else key
 
 
 def of_step(step: Step) -> list[tuple[Change, Wording]]:

@@ -68,6 +68,7 @@ def preview_document(preview: Preview) -> Document:
     found = preview.comparison
     return {
         **document,
+        "is_compared": found is not None and found.has_base,
         "removed": json_value(found.removed) if found and not found.doubt else None,
         "refused": [verdict.subject for verdict, _ in refused(preview)],
         "refusal": _refusal(preview),

@@ -123,13 +123,16 @@ def _plan(preview: Preview, plan: Plan) -> list[str]:
     if waiting := [one for one in planned if one.id in found.earlier_actions]:
         earlier += [*_table(waiting, preview), ""]
     if own:
+        # A value that a person has left pending in PVE awaits its reboot without the commit too.
+        by_hand = {kept.own_reboot for kept in plan.keeping.values()}
+        caused = [step for step in own if step.id not in by_hand]
         # A key can interrupt guests later, as updates do.
         end = " now." if any(change.effect for change in preview.changed_keys) else "."
         harmless = "This commit interrupts no guest" if earlier else "No guest is interrupted"
         harmless = (
             f"The other changes interrupt no guest{end}" if lines else f"**{harmless}{end}**"
         )
-        lines += [*(_summary(_worst(own)) or [harmless]), "", *_table(own, preview), ""]
+        lines += [*(_summary(_worst(caused)) or [harmless]), "", *_table(own, preview), ""]
     changes = preview.changed_keys
     if len(_worst(own)) > ROWS_MAX:  # The table above may lack the row with a key.
         changes = tuple(replace(change, is_in_plan=False) for change in changes)

@@ -15,7 +15,7 @@ LINES_MAX: Final = 100
 _TRAILER: Final = "Qlop-Change:"
 _KINDS: Final = "|".join(kind.value for kind in Kind)
 _PURPOSE: Final = re.compile(
-    rf"^{_TRAILER} ({_KINDS})(?: ([\w.-]+))?(?: (\w+))?$", re.MULTILINE | re.ASCII
+    rf"^{_TRAILER} ({_KINDS})(?: ([\w.-]+))?(?: (\w+))?( \+)?$", re.MULTILINE | re.ASCII
 )
 
 _ORDERS: Final = (
@@ -46,7 +46,7 @@ def message_of(edit: ManifestEdit) -> str:
 def trailer_of(purpose: Purpose) -> str:
     """Return the end of the message on a branch of qlop."""
     words = (_TRAILER, purpose.kind.value, purpose.subject, purpose.version)
-    return f"\n{' '.join(words).rstrip()}\n"
+    return f"\n{' '.join(words).rstrip()}{' +' if purpose.has_around else ''}\n"
 
 
 def purpose_in(messages: str, topic: str) -> Purpose | None:
@@ -54,8 +54,10 @@ def purpose_in(messages: str, topic: str) -> Purpose | None:
     match = _PURPOSE.search(messages)
     if match is None:
         return None
-    kind, subject, version = match.groups("")
-    return Purpose(topic=topic, kind=Kind(kind), subject=subject, version=version)
+    kind, subject, version, plus = match.groups("")
+    return Purpose(
+        topic=topic, kind=Kind(kind), subject=subject, version=version, has_around=bool(plus)
+    )
 
 
 def _text(text: str) -> str:

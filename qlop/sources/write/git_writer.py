@@ -35,7 +35,7 @@ class GitWriter:
         self._settings, self._copy = settings, GitCopy(settings, directory)
         self.branches = OwnBranches(self._copy)
         self.undeleted: dict[str, str] = {}
-        """Why the server has refused to delete a branch. qlop does not ask it again."""
+        """Why a needless branch is left. qlop does not ask the server again."""
 
     async def write(self, editor: Editor) -> Written:
         """Return the commit with the edit or its branch, None if nothing had to change."""
@@ -78,7 +78,9 @@ class GitWriter:
                     continue
                 if not (is_needless(branch.purpose) or await self._is_done(branch, head)):
                     waiting.append(branch)
-                elif not branch.is_shared and name not in self.undeleted:
+                elif branch.is_shared:
+                    self.undeleted[name] = "It has a commit of a person."
+                elif name not in self.undeleted:
                     await self._delete(branch)
             for known in self.branches.known:
                 # Without this memory, qlop would push a change again that a person has rejected.

@@ -1,5 +1,6 @@
 """Read qlop's own branches from the server, and remember their links."""
 
+import contextlib
 import json
 import posixpath
 import re
@@ -9,6 +10,7 @@ from typing import Final
 
 from qlop.model.desired.commit import QLOP_ADDRESS
 from qlop.model.desired.own_branch import Kind, OwnBranch, Purpose
+from qlop.sources.git_command import GitError
 from qlop.sources.git_copy import GitCopy
 from qlop.sources.write import commit_text
 
@@ -68,7 +70,9 @@ class OwnBranches:
     async def read(self, name: str, tip: str, head: str) -> OwnBranch | None:
         """Return a branch of the server, None if no commit of qlop says why it exists."""
         messages = await self._copy.local("log", "--format=%B", tip, f"^{head}")
-        messages = messages or await self._copy.local("log", "--format=%B", "-1", tip)
+        messages = messages or await self._copy.local(
+            "log", "--format=%B", "-1", "--first-parent", "--no-merges", tip
+        )
         purpose = commit_text.purpose_in(messages, name.removeprefix(self.prefix))
         if purpose is None:
             return None
@@ -93,6 +97,10 @@ class OwnBranches:
         """Return whether ``head`` has the edits of a branch, also after a squash or a rebase."""
         if not await self._files(f"{head}...{tip}") & await self._files(f"{head}..{tip}"):
             return True
+        with contextlib.suppress(GitError):  # A conflict, or a git older than 2.38.
+            merged = await self._copy.local("merge-tree", "--write-tree", head, tip)
+            if merged == await self._copy.local("rev-parse", f"{head}^{{tree}}"):
+                return True
         return "+" not in await self._copy.local("cherry", head, tip)
 
     async def has_same_files(self, tip: str, commit: str) -> bool:

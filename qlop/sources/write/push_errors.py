@@ -85,7 +85,11 @@ def explained(
 def of_a_person(branch: str) -> WriteError:
     """Return the error for a branch that qlop must not overwrite."""
     message = f"The branch {branch} has a commit of a person, so qlop does not change it."
-    return WriteError(message, "Merge that branch if you need it, and delete it.", is_refusal=True)
+    return WriteError(
+        message,
+        "Delete that branch, after its merge if it is still open and needed.",
+        is_refusal=True,
+    )
 
 
 def taken(branch: OwnBranch) -> WriteError:

@@ -84,7 +84,6 @@ def plan(
     """
     revision = revision or short_revision
     show = partial(daemon_plan.show, as_json=as_json, markdown=markdown, strict=strict)
-    checks_removals = strict if fail_on_removal is None else fail_on_removal
     if remote.url is not None:
         find_daemon.refuse_with_url({"DIRECTORY": directory, "--out": out})
         if not revision:
@@ -93,14 +92,12 @@ def plan(
     if not isinstance(daemon, Path):
         reply = daemon_plan.ask(daemon, None, revision, "compare")
         assert reply is not None, "only a local daemon may give no plan"
-        return show(reply, fail_on_removal=checks_removals)
+        return show(reply, fail_on_removal=fail_on_removal)
 
     reply = None
     review = ""
     if revision or strict or markdown or fail_on_removal:
         review = "compare" if _is_proposal(directory, revision, config, overrides) else "check"
-    if review == "check":  # Without a comparison, a removal may be of an earlier commit.
-        checks_removals = bool(fail_on_removal)
     if out is None and not fresh and daemon.exists():
         follows_git = options.git_url_of(config, overrides) is not None
         tree = None
@@ -120,7 +117,7 @@ def plan(
         reply = _new_plan(options.settings_of(config, overrides), directory, revision, out, review)
     if directory is None and not (revision or as_json):
         plan_source.show(reply, config, overrides)
-    return show(reply, fail_on_removal=checks_removals)
+    return show(reply, fail_on_removal=fail_on_removal)
 
 
 def _is_proposal(

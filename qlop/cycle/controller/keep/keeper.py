@@ -245,9 +245,9 @@ class Keeper:
         if last is None or last.inputs is None or last.plan is None or live is None:
             return found
         inputs, changes = last.inputs, _open(live)
-        purpose = _purpose(inputs, last.plan, live)
         # Otherwise a job that is switched off for an hour would leave the manifest unasked.
-        wanted = live if by else replace(live, around=())
+        wanted = live if by or self._is_around_kept(name) else replace(live, around=())
+        purpose = _purpose(inputs, last.plan, wanted)
 
         async def editor(tree: SourceTree) -> ManifestEdit | None:
             nonlocal found
@@ -272,6 +272,12 @@ class Keeper:
         if not found.problem:
             self._leave_out(name, found, _without_key(found, changes), inputs.now)
         return found.as_written(written)
+
+    def _is_around_kept(self, name: GuestName) -> bool:
+        """Return whether a person has put a job or a move into the guest's open request."""
+        branches = self.tidying.branches if self.tidying else ()
+        purposes = (branch.purpose for branch in branches if not branch.is_deleted)
+        return any(purpose.subject == name and purpose.keeps_around for purpose in purposes)
 
     def _leave_out(
         self, name: GuestName, patch: Patch, changes: Sequence[HandChange], now: datetime
@@ -332,7 +338,8 @@ def _purpose(inputs: PlanInput, plan: Plan, live: LiveGuest) -> Purpose:
     purpose = Purpose(topic=inputs.desired.guests[live.name].service, subject=live.name)
     if _open(live):
         choice = plan.keeping.get(live.name)
-        return replace(purpose, kind=Kind.KEEP, version=choice.version if choice else "")
+        version = choice.version if choice else ""
+        return replace(purpose, kind=Kind.KEEP, version=version, has_around=bool(live.around))
     return replace(purpose, kind=Kind.AROUND) if live.around else purpose
 
 

@@ -40,7 +40,8 @@ class Tidying:
     async def run_if_due(self, inputs: PlanInput, plan: Plan) -> bool:
         """Compare the branches with the server. Return whether one of them has changed."""
         before = self.branches
-        if not before and self._revision == inputs.desired.revision:
+        has_branches = before or self.writer.undeleted
+        if not has_branches and self._revision == inputs.desired.revision:
             return False
         if self._asked_at is not None and abs(inputs.now - self._asked_at) < EVERY:
             return False
@@ -63,7 +64,7 @@ class Tidying:
                 findings.append(_warning(BRANCH_WAITS, branch.name, message, hint))
         for name, why in self.writer.undeleted.items():
             message = f"The branch {name} is no longer needed, but qlop can't delete it."
-            hint = f"Delete it on the git server. {why}"
+            hint = f"Delete it on the git server, so that nobody merges it. {why}"
             findings.append(_warning(BRANCH_LEFT, name, message, hint))
         return tuple(findings)
 

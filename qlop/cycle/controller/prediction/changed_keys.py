@@ -26,11 +26,11 @@ def find(base: Desired, inputs: PlanInput, plan: Plan) -> tuple[KeyChange, ...]:
     if base.revision == desired.revision:
         return ()
     changes = [*_of_documents(_texts(base), _texts(desired)), *_of_files(base, desired)]
-    of_services = {_top(change.key) for change in changes if change.kind == SERVICE}
+    of_services = {(change.key, change.new) for change in changes if change.kind == SERVICE}
     values = _values_in(plan, desired)
     names: dict[KeyChange, list[str]] = {}
     for change in changes:
-        if _inherited_key(change) in of_services:
+        if (_inherited_key(change), change.new) in of_services:
             continue  # The line of the services says who gets the value.
         shared = replace(
             change,
@@ -80,9 +80,9 @@ def _top(key: str) -> str:
 def _inherited_key(change: KeyChange) -> str | None:
     """Return the key of a service that a change of a Profile or of ``defaults`` is for."""
     if change.kind == "Profile" and change.key:
-        return _top(change.key)
+        return change.key
     if change.key.startswith("defaults."):
-        return _top(change.key.removeprefix("defaults."))
+        return change.key.removeprefix("defaults.")
     return None
 
 

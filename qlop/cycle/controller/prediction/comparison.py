@@ -8,7 +8,6 @@ from qlop.cycle.controller.prediction.lookahead import has_future, look_ahead
 from qlop.cycle.planner import planner
 from qlop.cycle.safety.audit import checked
 from qlop.model.desired import pruning
-from qlop.model.desired.change_policy import ChangeMode
 from qlop.model.desired.site_policy import Prune
 from qlop.model.desired.state import Desired
 from qlop.model.guest.impact import Impact
@@ -24,13 +23,6 @@ from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.reverts import kept_values
 
 _BY_HARM = (Prune.NEVER, Prune.STOP, Prune.DESTROY)
-_UNASKED = frozenset({ChangeMode.DO, ChangeMode.WINDOW})
-_INTERRUPTIONS = {
-    Impact.REBOOT: "reboots",
-    Impact.DISCONNECT: "disconnects",
-    Impact.DOWNTIME: "downtime",
-    Impact.DATA_LOSS: "loss of data",
-}
 
 
 def compared(
@@ -110,6 +102,7 @@ def _earlier(
         warnings=(
             *_ended_protections(base, inputs.desired),
             *_ended_approvals(base, inputs.desired),
+            *_unchecked(plan, edited),
             *(one for one in preview.findings if one.service in edited),
         ),
         earlier_actions=frozenset(
@@ -140,6 +133,18 @@ def _is_earlier(verdict: SubjectVerdict, old: Held | None, edited: set[str]) -> 
     return refusals(held) <= refusals(old)
 
 
+def _unchecked(plan: Plan, edited: set[str]) -> Iterator[Finding]:
+    """Yield a warning for the edited guests on offline nodes. Their plan compares nothing."""
+    names = []
+    for name, entry in plan.verdicts.items():
+        held = held_in(entry.verdict)
+        if name in edited and held is not None and held.reason is Hold.NODE_OFFLINE:
+            names.append(name)
+    if names:
+        text = f"The edits of {names_text(names)} are not checked, because a node is offline."
+        yield Finding.warning("edit-not-checked", text, hint="Plan them again when it is back.")
+
+
 def _kept_values(inputs: PlanInput) -> Iterator[Finding]:
     """Yield the values that stay although the manifests no longer have their keys."""
     owned, guests = PlanBuilder(inputs).ownership.owned, dict[str, list[str]]()
@@ -158,11 +163,8 @@ def _ended_approvals(base: Desired, desired: Desired) -> Iterator[Finding]:
         old, new = base.guests[name].change_policy, desired.guests[name].change_policy
         if old == new:
             continue
-        ended = tuple(
-            words
-            for impact, words in _INTERRUPTIONS.items()
-            if old.of_impact(impact) not in _UNASKED and new.of_impact(impact) in _UNASKED
-        )
+        before = old.unasked_interruptions()
+        ended = tuple(words for words in new.unasked_interruptions() if words not in before)
         if ended:
             services.setdefault(ended, {})[desired.guests[name].service] = None
     for ended, names in services.items():

@@ -37,7 +37,7 @@ def _sentences(change: KeyChange, inputs: PlanInput) -> Iterator[str]:
         service = desired.services[ServiceName(name)]
         yield from _of_service(service, key, inputs) if key else _of_new(service, inputs)
     elif change.kind == "Cluster":
-        yield from _of_policy(key, inputs)
+        yield from _of_policy(change, inputs)
     elif change.kind == FILE:
         services = desired.services.values()
         if users := [
@@ -49,7 +49,14 @@ def _sentences(change: KeyChange, inputs: PlanInput) -> Iterator[str]:
 
 
 def _of_new(service: DesiredService, inputs: PlanInput) -> Iterator[str]:
-    """Yield what will interrupt a new service later. It may inherit this."""
+    """Yield what qlop will do to a new service later. It may inherit this."""
+    yield from _of_service(service, "backup", inputs)
+    yield from _of_service(service, "snapshots", inputs)
+    policy = inputs.desired.guests[service.guests[0]].change_policy
+    if unasked := policy.unasked_interruptions():
+        yield f"These need no approval: {', '.join(unasked)}."
+    if service.healing:
+        yield "The service has rules for healing."
     if service.os_updates is not None:
         yield from _updates(service, inputs)
     if service.access is not None:
@@ -82,7 +89,8 @@ def _updates(service: DesiredService, inputs: PlanInput) -> Iterator[str]:
     yield from _openings(updates.windows, inputs)
 
 
-def _of_policy(key: str, inputs: PlanInput) -> Iterator[str]:
+def _of_policy(change: KeyChange, inputs: PlanInput) -> Iterator[str]:
+    key = change.key
     policy = inputs.desired.cluster.policy
     services = inputs.desired.services.values()
     if re.match(r"policy\.(windows|blackouts|timezone)", key):
@@ -92,7 +100,12 @@ def _of_policy(key: str, inputs: PlanInput) -> Iterator[str]:
         updated = [own.name for own in services if _is_updated_in(own, windows)]
         if updated:
             yield f"qlop then installs the updates of {names_text(updated)}."
-    if re.match(r"policy\.prune($|\.mode)", key):
+    if key == "policy.timezone":
+        saved = [own.name for own in services if own.backup]
+        of_whom = f", also for the backups of {names_text(saved)}" if saved else ""
+        yield f"Schedules without a zone of their own follow this zone{of_whom}."
+    has_mode = key == "policy.prune" and "mode:" in change.old + change.new
+    if has_mode or key == "policy.prune.mode":
         yield f"{PRUNE_FATES[policy.prune.mode]}, unless their service has its own rule."
 
 

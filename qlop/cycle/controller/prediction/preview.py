@@ -16,6 +16,7 @@ from qlop.cycle.controller.input_builder import BackgroundWork, InputBuilder
 from qlop.cycle.controller.manifests.active import ManifestSource
 from qlop.cycle.controller.order_watch import OrderWatch
 from qlop.cycle.controller.prediction import (
+    between_copies,
     changed_keys,
     clone_wait,
     foresight,
@@ -59,10 +60,11 @@ async def beside_cycles(
     *,
     review: Review,
     request_cycle: Callable[[], None],
+    base: Desired | None = None,
 ) -> Preview:
     """Return the plan for ``manifests``. For a review, the cycles of ``runner`` read what it needs.
 
-    Only one call may run at a time.
+    Only one call may run at a time. ``base`` replaces the manifests in force in the comparison.
 
     Raises:
         PortError: ``NOT_FOUND`` if these manifests need data that the daemon has not read.
@@ -73,7 +75,14 @@ async def beside_cycles(
             raise PortError(ErrorKind.NOT_FOUND, "the daemon has not read the cluster yet")
         orders = runner.order_watch.read()
         planning = planned(
-            manifests, runner.last, past, ids, orders=orders, review=review, read=also_read
+            manifests,
+            runner.last,
+            past,
+            ids,
+            orders=orders,
+            review=review,
+            read=also_read,
+            base=base,
         )
         # An error fails the preview, so that no pipeline passes. It is no bug of a real guest.
         with bugs.handled_by(None):
@@ -97,8 +106,8 @@ async def with_reads[Result](
             try:
                 return await plan(asked)
             except UnreadError as error:
-                asked = runner.reads.for_previews.joined(error.questions)
-                runner.reads.for_previews = asked
+                asked = asked.joined(before).joined(error.questions)
+                runner.reads.for_previews = _without_silent_guests(asked, runner.last)
                 if not await _next_cycle(runner, request_cycle):
                     raise
         return await plan(asked)
@@ -106,6 +115,18 @@ async def with_reads[Result](
         runner.reads.for_previews = before
         if asked != NONE:
             request_cycle()  # It forgets the answers, so the next review gets new ones.
+
+
+def _without_silent_guests(asked: Questions, last: CycleResult | None) -> Questions:
+    """Leave out the questions for silent agents. The cycle would wait seconds for each of them."""
+    details = last.status.usage.details if last is not None else {}
+    silent = {vmid for vmid, known in details.items() if known.silent_since is not None}
+    return replace(
+        asked,
+        guest_files=frozenset(file for file in asked.guest_files if file.vmid not in silent),
+        guest_runs=frozenset(place for place in asked.guest_runs if place.vmid not in silent),
+        boots=frozenset(place for place in asked.boots if place.vmid not in silent),
+    )
 
 
 async def _next_cycle(runner: CycleRunner, request_cycle: Callable[[], None]) -> bool:
@@ -129,6 +150,7 @@ async def planned(
     orders: Orders | None = None,
     review: Review = Review.NONE,
     read: Questions = NONE,
+    base: Desired | None = None,
 ) -> Preview:
     """Return the plan for ``manifests`` with the observation of the cycle ``seen``.
 
@@ -173,21 +195,22 @@ async def planned(
         last=_reusable(seen, inputs),
     )
     result = await cycle_runner.cycle(read_manifests=True, act=False)
+    commit = result.status.commit
+    is_other = review is Review.COMPARE and (commit is None or commit != seen.status.commit)
+    if is_other:
+        result = between_copies.planned(result)
     if result.plan is not None and not problem_of(result):
         asked = seen.plan.questions if seen.plan is not None else result.plan.questions
         if review is not Review.NONE:
             _check_assumed(result.plan.questions, asked.joined(read))
-        check_read(result.plan.questions, asked, inputs.observed)
+        check_read(result.plan.questions, asked.joined(read), inputs.observed)
     # The status of a reused plan has no guests.
-    preview = replace(
-        with_future(result, past, inputs.desired, seen), labels=labels_of(seen.status)
-    )
+    future = with_future(result, past, base or inputs.desired, None if base else seen)
+    preview = replace(future, labels=labels_of(seen.status))
     if review is Review.NONE:
         return preview
-    commit = result.status.commit
-    is_other = review is Review.COMPARE and (commit is None or commit != seen.status.commit)
-    base = Known(inputs.desired) if is_other else Absent()
-    return compared(preview, result.inputs, base, past)
+    earlier = Known(base or inputs.desired) if is_other else Absent()
+    return compared(preview, result.inputs, earlier, past)
 
 
 def _reusable(seen: CycleResult, inputs: PlanInput) -> CycleResult:
@@ -305,9 +328,8 @@ class _LastObservation:
         known = wanted_reads(self.inputs.desired)
         leftovers = with_own_snapshots(self.inputs.history, self.inputs.orders)
         if wanted.cluster != known.cluster:
-            raise PortError(
-                ErrorKind.NOT_FOUND, "the daemon has not read the data that these manifests need"
-            )
+            why = f"the daemon manages the Cluster {known.cluster}, and not {wanted.cluster}"
+            raise PortError(ErrorKind.NOT_FOUND, why)
         if unread := wanted.snapshots_of - known.snapshots_of - leftovers - self.read.snapshots_of:
             raise UnreadError(Questions(snapshots_of=unread))
         return self.inputs.observed
