@@ -19,7 +19,8 @@ from tests.reporting.render.worlds import NOW
 
 GIB = 2**30
 WEB = GuestRow(
-    name="web-2", label="web-2", subject="web-2", vmid=102, kind=GuestKind.VM, node="pve1",
+    name="web-2", label="web-2", name_in_pve="web-2", subject="web-2", vmid=102,
+    kind=GuestKind.VM, node="pve1",
     service="web", is_managed=True, state=GuestState.RUNNING, power=Power.RUNNING, health=None,
     reason="", os_type="l26", cpu=1.0, memory_share=1.0, memory_used_bytes=GIB, memory_bytes=GIB,
     disk_used_bytes=9 * GIB, disk_share=0.9,

@@ -15,7 +15,8 @@ from qlop.reporting.render.status.situation import Situation
 
 def host_table(situation: Situation) -> GuestTable:
     """Return the table without the test network, and without addresses that lead elsewhere."""
-    status, table = situation.status, guest_table(situation)
+    status = situation.status
+    table = guest_table(situation)
     records = {guest.name: guest for guest in situation.records}
     rows = []
     for row in table.guests:
