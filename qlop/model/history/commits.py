@@ -1,17 +1,16 @@
 """Record which commit was in force, and when its changes were complete.
 
-A change belongs to the last commit before it that changed its service. So a commit is complete even
-if another one follows before a maintenance window opens. A commit of qlop itself takes over
-no service whose change still waits.
+A change belongs to its commit until a later one changes the same key of that service. So a commit is
+complete even if another one follows before a maintenance window opens.
 """
 
-from collections.abc import Iterable
+from collections import defaultdict
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 
 from qlop.model.desired.commit import Commit
-from qlop.model.ids import GuestName, ServiceName
-from qlop.model.outcomes.changed_key import ChangedKey
+from qlop.model.ids import ActionId, GuestName, ServiceName
+from qlop.model.outcomes.changed_key import GUEST, ChangedKey
 from qlop.model.outcomes.key_outcome import TakesEffect
 from qlop.model.times.lifetime import Lifetime
 from qlop.model.value_class import value_class
@@ -51,6 +50,10 @@ class CommitActive:
     consequences: tuple[Consequence, ...] | None = None
     edits: tuple[Edit, ...] | None = None
     """The commits since ``follows``, oldest first. None if ``commit`` is the only one."""
+    earlier: tuple[ActionId, ...] | None = None
+    """The requests of its guests that would wait without it too. None if that is unknown."""
+    finished: tuple[ServiceName, ...] | None = None
+    """The services that have been complete while the commit waited for others."""
 
     @property
     def awaited(self) -> tuple[ServiceName, ...]:
@@ -80,16 +83,51 @@ class CommitActive:
             left = (
                 each for each in self.consequences or () if each.subject not in record.subjects
             )
-            return replace(self, consequences=tuple(left))
-        if {*record.services}.isdisjoint(self.awaited):
+            finished = (*(self.finished or ()), *(record.services or ()))
+            return replace(self, consequences=tuple(left), finished=finished)
+        taken = self._taken_over_by(record)
+        if not taken:
             return self
-        services = tuple(name for name in self.services if name not in record.services)
-        unblocked = tuple(name for name in self.unblocked or () if name not in record.services)
+        services = tuple(name for name in self.services if name not in taken)
+        unblocked = tuple(name for name in self.unblocked or () if name not in taken)
         # The later commit may be a revert, after which the consequences only seem to be finished.
         consequences = self.consequences if services else None
         return replace(
             self, services=services, unblocked=unblocked or None, consequences=consequences
         )
+
+    def _taken_over_by(self, later: CommitActive) -> set[ServiceName]:
+        """Return the services in which a later commit may have changed one of the same keys."""
+        shared = {*later.services}.intersection(self.awaited)
+        if later.earlier is None:
+            return shared
+        own, new = self._keys_by_service(), later._keys_by_service()
+        return {name for name in shared if _overlap(own[name], new[name])}
+
+    def _keys_by_service(self) -> defaultdict[str, set[str]]:
+        keys = defaultdict[str, set[str]](set)
+        for change in self.changes or ():
+            for guest in change.guests:
+                for name in owners_of(guest):
+                    keys[name].add(change.key)
+        return keys
+
+    def until(self, edit: Edit) -> CommitActive:
+        """Return the part of a push that ends with one of its commits."""
+        assert self.edits is not None, "the edit is one of them"
+        end = self.edits.index(edit) + 1
+        own = {name for each in self.edits[:end] for name in each.services}
+        later = {name for each in self.edits[end:] for name in each.services} - own
+        changes = (
+            replace(
+                one, guests=tuple(name for name in one.guests if later.isdisjoint(owners_of(name)))
+            )
+            for one in self.changes or ()
+        )
+        services = tuple(name for name in self.services if name not in later)
+        if self.consequences and not services:
+            return self  # They may be its own, and they end with the services of the whole.
+        return replace(self, services=services, changes=tuple(changes), edits=self.edits[:end])
 
     @property
     def keys_for_boot(self) -> dict[GuestName, list[ChangedKey]]:
@@ -111,14 +149,22 @@ class CommitDone:
     commit: Commit
     subjects: tuple[str, ...] | None = None
     """If set, only these consequences are finished. Their later work has other causes."""
+    services: tuple[ServiceName, ...] | None = None
+    """With ``subjects``: the services that are complete while others are not."""
 
 
-def last_commit_of(service: ServiceName, incomplete: Iterable[CommitActive]) -> Commit | None:
-    """Return the newest commit that has changed a service, None if it is complete or unknown."""
-    for active in incomplete:
-        if commits := active.commits_of(service):
-            return commits[-1]
-    return None
+def owners_of(guest: str) -> tuple[str, ...]:
+    """Return the names that the service of a guest can have: ``web-2`` and ``web``."""
+    service, _, number = guest.rpartition("-")
+    return (guest, service) if number.isdecimal() else (guest,)
+
+
+def _overlap(first: set[str], second: set[str]) -> bool:
+    """Return whether two changes of a service may share a value. An empty set is unknown."""
+    if not first or not second or GUEST in first | second:
+        return True
+    pairs = (sorted((f"{one}.", f"{other}.")) for one in first for other in second)
+    return any(inner.startswith(outer) for outer, inner in pairs)
 
 
 @dataclass(slots=True)

@@ -61,7 +61,11 @@ def _renamed(record: JournalRecord, rename: Rename) -> JournalRecord:
         case CommitActive():
             return _commit(record, rename)
         case CommitDone(subjects=tuple() as subjects):
-            return replace(record, subjects=tuple(new_guest(rename, name) for name in subjects))
+            subjects = tuple(new_guest(rename, name) for name in subjects)
+            services = record.services and tuple(
+                new_service(rename, one) for one in record.services
+            )
+            return replace(record, subjects=subjects, services=services)
         case GuestsSeen():
             return replace(
                 record,

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from qlop.model.action.action import RebootGuest
-from qlop.model.action.action_id import does
+from qlop.model.action.action_id import approval_key, does
 from qlop.model.action.verb import Verb
 from qlop.model.guest.guest import Power
 from qlop.model.history.commits import CommitActive
@@ -15,7 +15,7 @@ from qlop.model.outcomes.key_outcome import KeyOutcome, TakesEffect
 from qlop.model.status.key_progress import Waiting, outcomes_of
 from qlop.model.status.status import Status, SubjectStatus
 from qlop.model.subject import Subject, SubjectKind
-from qlop.model.verdict import Act
+from qlop.model.verdict import Act, Held
 
 
 def outcomes_since(
@@ -23,15 +23,41 @@ def outcomes_since(
 ) -> tuple[KeyOutcome, ...]:
     """Return the present outcomes of a commit. ``later`` are the records after it."""
     changes = active.changes or ()
-    waiting = Waiting()
-    if status is not None and changes:
-        verdicts = {str(one.name): one.verdict for one in status.everything}
-        waiting = Waiting.of(verdicts, status.awaiting_approval)
+    waiting = _waiting(status) if status is not None and changes else Waiting()
     if is_done:
         # The holds of guests have other causes now. A commit does not wait for jobs and rules.
-        is_last = not any(isinstance(one, CommitActive) for one in later)
-        waiting = Waiting(object_holds=waiting.object_holds if is_last else {})
+        commits = [one for one in later if isinstance(one, CommitActive)]
+        edited = {name for commit in commits for name in commit.services}
+        reboots = {
+            name: one for name, one in waiting.own_reboots.items() if one.service not in edited
+        }
+        waiting = Waiting(
+            object_holds={} if commits else waiting.object_holds, own_reboots=reboots
+        )
     return outcomes_of(changes, waiting, boots_after(active, later))
+
+
+def _waiting(status: Status) -> Waiting:
+    verdicts = {str(one.name): one.verdict for one in status.everything}
+    return Waiting.of(verdicts, status.awaiting_approval)
+
+
+def asking_for_others(active: CommitActive, status: Status) -> set[GuestName]:
+    """Return the guests that work, and only wait for answers that the commit has not asked for."""
+    waiting = _waiting(status)
+    outcomes = outcomes_of(active.changes or (), waiting)
+    own = {one.guest for one in outcomes if one.outcome is TakesEffect.WAITS_FOR_PERSON}
+    for guest, requests in waiting.requests.items():
+        for request in requests:
+            is_from_pve = request.is_by_hand or request == waiting.own_reboots.get(guest)
+            if not is_from_pve and approval_key(request.action) not in (active.earlier or ()):
+                own.add(guest)
+    return {
+        guest.name
+        for guest in status.subjects
+        if isinstance(guest.verdict, Held) and guest.verdict.repeats_request
+        if guest.name in waiting.requests and guest.name not in own and not guest.awaits_health
+    }
 
 
 def awaiting_boot(status: Status) -> list[KeyOutcome]:

@@ -9,6 +9,7 @@ from qlop.model.desired.change_policy import PLACEMENT, POWER
 from qlop.model.guest import wording
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.impact import Impact
+from qlop.model.history.commits import owners_of
 from qlop.model.hold_table import HOLDS, Awaits
 from qlop.model.ids import GuestName
 from qlop.model.orders.orders import approval_id
@@ -58,6 +59,8 @@ class Waiting:
     holds: dict[str, Held] = field(default_factory=dict)
     requests: dict[str, list[PlannedAction]] = field(default_factory=dict)
     object_holds: dict[tuple[str, str], Held] = field(default_factory=dict)
+    own_reboots: dict[str, PlannedAction] = field(default_factory=dict)
+    """The requests that only values from PVE need. As in PVE, people reboot when it suits them."""
     is_prediction: bool = False
     """qlop has not begun yet, so some requests are still to come."""
 
@@ -77,7 +80,11 @@ class Waiting:
                 waiting.object_holds[owner, _KEYS_OF_OBJECTS[about.kind]] = held
         for planned in requests:
             if isinstance(planned, PlannedAction):
-                waiting.requests.setdefault(planned.action.subject, []).append(planned)
+                guest = planned.action.subject
+                waiting.requests.setdefault(guest, []).append(planned)
+                held = waiting.holds.get(guest)
+                if held and held.is_intended and isinstance(planned.action, act.RebootGuest):
+                    waiting.own_reboots[guest] = planned
         return waiting
 
 
@@ -143,6 +150,11 @@ def _outcome(
     if change.reach in {TakesEffect.NO_EFFECT, TakesEffect.NEW_GUEST_ONLY}:
         return result(change.reach, change.reason, change.remedy)
 
+    reboot = waiting.own_reboots.get(guest)
+    if reboot is not None and changes_field(reboot, change.kind, change.field):
+        reason = "The value is pending in PVE."
+        return result(TakesEffect.WAITS_FOR_BOOT, reason, "Reboot the guest when it suits you.")
+
     held = merged(*_holds(change, guest, waiting))
     if held is not None and _needs_person(held):
         return result(TakesEffect.WAITS_FOR_PERSON, held.message, held.remedy)
@@ -198,7 +210,7 @@ def _holds(change: ChangedKey, guest: GuestName, waiting: Waiting) -> Iterator[H
             # An agent that is silent after the boot has probably never been installed.
             yield replace(held, is_stuck=True) if held.reason is Hold.GUEST_UNREACHABLE else held
     else:
-        for owner in dict.fromkeys((guest, _service_of(guest))):
+        for owner in owners_of(guest):
             if held := waiting.object_holds.get((owner, change.key)):
                 yield held
 
@@ -212,11 +224,6 @@ def _holds(change: ChangedKey, guest: GuestName, waiting: Waiting) -> Iterator[H
         is_about_key = part.setting == option or (is_general and change.is_open)
         if is_about_key and not is_request and need_of(part) is not Need.INFO:
             yield part
-
-
-def _service_of(guest: GuestName) -> str:
-    service, _, number = guest.rpartition("-")
-    return service if number.isdecimal() else guest
 
 
 def _request(change: ChangedKey, requests: Sequence[PlannedAction]) -> PlannedAction | None:

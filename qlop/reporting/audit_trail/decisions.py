@@ -11,7 +11,6 @@ from qlop.model.action.traits import nodes_of
 from qlop.model.action.verb import Verb
 from qlop.model.desired.commit import Commit
 from qlop.model.guest.purpose import original_service
-from qlop.model.history.commits import last_commit_of
 from qlop.model.history.records import AnyIntended, Finished, History
 from qlop.model.ids import ActionId, Revision
 from qlop.model.orders import active_orders, orders
@@ -23,6 +22,7 @@ from qlop.model.text.json_value import Document, Plain, json_value
 from qlop.reporting.audit_trail.writer import Trail
 from qlop.reporting.descriptions import by_hand
 from qlop.reporting.descriptions.order import what_text
+from qlop.reporting.descriptions.request_commit import commits_for
 from qlop.reporting.render.plan import action_document
 
 _SHOWN = ("verb", "subject", "vmid", "node", "summary", "reason", "impact", "changes")
@@ -76,7 +76,8 @@ class DecisionTrail:
         history = self._history()
         document = action_document(planned)
         name = planned.service if isinstance(planned, PlannedAction) else None
-        commit = last_commit_of(name, history.incomplete_commits.values()) if name else None
+        incomplete = history.incomplete_commits.values()
+        commits = commits_for(planned, incomplete) if isinstance(planned, PlannedAction) else []
         service = inputs.desired.services.get(name) if name is not None else None
         given: list[Plain] = [
             {"id": one.id, "by": one.by, "text": what_text(one), "reason": one.reason}
@@ -88,7 +89,7 @@ class DecisionTrail:
             "attempt": history.attempts.get(planned.id),
             **{key: document[key] for key in _SHOWN},
             "manifest": str(service.origin) if service is not None else None,
-            "commit": json_value(commit),
+            "commit": json_value(commits[-1]) if commits else None,
             "orders": given,
         }
 

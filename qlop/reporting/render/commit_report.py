@@ -14,13 +14,19 @@ from qlop.model.history.commits import CommitActive, CommitDone, Edit
 from qlop.model.history.downtime import interruptions
 from qlop.model.history.folds.boot_keys import boots_after
 from qlop.model.history.records import CommitRecord, Intended, JournalRecord, Outcome
-from qlop.model.ids import ActionId, GuestName, NodeName
+from qlop.model.ids import ActionId, GuestName, NodeName, ServiceName
 from qlop.model.messages.shared_cause import SharedCause, shared_causes
 from qlop.model.messages.text import names_text
 from qlop.model.outcomes.key_outcome import KeyOutcome, TakesEffect
 from qlop.model.status import consequences
 from qlop.model.status.agent_wait import AgentWait, after_start
-from qlop.model.status.commit_outcomes import outcomes_since, unbooted, ungrown, unwritten
+from qlop.model.status.commit_outcomes import (
+    asking_for_others,
+    outcomes_since,
+    unbooted,
+    ungrown,
+    unwritten,
+)
 from qlop.model.status.guest_record import GuestRecord, GuestRecords
 from qlop.model.status.needs import Need, need_of
 from qlop.model.status.status import ObjectStatus, Status, SubjectStatus
@@ -98,7 +104,7 @@ class CommitReport:
     done_at: datetime | None
     """When all changes were complete, None if they are not."""
     is_replaced: bool
-    """Later commits have changed all of its services again before it was complete."""
+    """It waits for nothing, but later commits have changed keys again before they were complete."""
     guests: tuple[GuestReport, ...]
     attempts: tuple[Attempt, ...]
     zone: str = "UTC"
@@ -119,12 +125,14 @@ class CommitReport:
     """The jobs, rules and files that the commit still waits for, each with the reason."""
     edits: tuple[Edit, ...] = ()
     """The commits that came into force with this one, and have changed services."""
+    replaced: tuple[ServiceName, ...] = ()
+    """The services that later commits have taken over before they were complete."""
 
     @property
     def is_complete(self) -> bool:
         """Return whether qlop has finished, and no job or rule of the commit waits for a person."""
         waits = any(key.outcome is TakesEffect.WAITS_FOR_PERSON for key in self.outcomes)
-        return self.done_at is not None and not waits
+        return self.done_at is not None and not waits and not self.is_replaced
 
     @property
     def awaits_agent(self) -> bool:
@@ -148,7 +156,16 @@ def report(
         return None
     active, later = records[starts[-1]], records[starts[-1] + 1 :]
     assert isinstance(active, CommitActive), "only such records were searched"
-    caused, left, done_at = _caused(active, later)
+    asked = _earlier_edit(active, commit.lower())
+    edited = {*active.services}
+    if asked is not None:
+        active = active.until(asked)
+        # A revert in the same push leaves no trace in the services of the whole.
+        edited = {*active.services, *(name for one in active.edits or () for name in one.services)}
+    caused, left, done_at = _caused(active, later, is_part=asked is not None)
+    replaced = tuple(sorted(edited - {*left.services, *(left.finished or ())}))
+    if done_at is not None:
+        left = left.after(CommitDone(at=done_at, commit=active.commit))
     applied = {
         name: one for name, one in boots_after(active, later).items() if not one.is_replaced
     }
@@ -165,11 +182,10 @@ def report(
     subjects = status.subjects if status is not None else ()
     others = consequences.unfinished(left.consequences or (), status) if status is not None else []
     names = {other.name for other in others}
-    waiting = {
-        guest.name: guest
-        for guest in subjects
-        if guest.service in left.awaited or guest.name in names
-    }
+    names |= {guest.name for guest in subjects if guest.service in left.awaited}
+    if status is not None:
+        names -= asking_for_others(left, status)
+    waiting = {guest.name: guest for guest in subjects if guest.name in names}
     silent = unbooted(active, status) if status is not None else ()
     problems = {name: _problem(one, is_silent=name in silent) for name, one in waiting.items()}
     present = [*map(GuestRecords(status).of, subjects)] if status is not None else []
@@ -191,10 +207,10 @@ def report(
     )
     outcomes = outcomes_since(active, later, status, is_done=done_at is not None)
     return CommitReport(
-        commit=active.commit,
+        commit=asked.commit if asked else active.commit,
         active_at=active.at,
         done_at=done_at,
-        is_replaced=not left.awaits_work and done_at is None,
+        is_replaced=not left.awaits_work and (done_at is None or bool(replaced)),
         guests=tuple(with_true_addresses(one, outcomes) for one in guests),
         attempts=attempts,
         zone=status.zone if status is not None else "UTC",
@@ -206,7 +222,14 @@ def report(
         unwritten=tuple(sorted(unwritten(outcomes, status))) if status is not None else (),
         objects=tuple(_object_text(other) for other in others if isinstance(other, ObjectStatus)),
         edits=tuple(edit for edit in active.edits or () if edit.services),
+        replaced=replaced,
     )
+
+
+def _earlier_edit(active: CommitActive, digits: str) -> Edit | None:
+    """Return the commit with these digits, unless it is the last one that came into force."""
+    earlier = (edit for edit in active.edits or () if edit.commit.id != active.commit.id)
+    return next((edit for edit in earlier if edit.commit.id.startswith(digits)), None)
 
 
 def _includes(active: CommitActive, digits: str) -> bool:
@@ -242,20 +265,28 @@ def _unjoined(
 
 
 def _caused(
-    active: CommitActive, later: Sequence[JournalRecord]
+    active: CommitActive, later: Sequence[JournalRecord], *, is_part: bool
 ) -> tuple[set[tuple[ActionId, int]], CommitActive, datetime | None]:
     """Return the attempts that the commit caused, what it still waits for, and when it was complete.
 
-    Services that a later commit has changed no longer count.
+    Services that a later commit has taken over no longer count. A part of a push is complete
+    before the whole.
     """
     left = active
     caused: set[tuple[ActionId, int]] = set()
+    if not active.awaits_work:
+        return caused, left, active.at
     need_reboot: set[GuestName] = set()
     for record in later:
         if isinstance(record, CommitRecord):
-            left = left.after(record)
             is_own = record.commit.id == active.commit.id
             if isinstance(record, CommitDone) and is_own and record.subjects is None:
+                return caused, left, record.at
+            left = left.after(record)
+            if isinstance(record, CommitActive) and not left.awaits_work:
+                break
+            is_finished = {*left.services} <= {*(left.finished or ())} and not left.consequences
+            if is_part and is_finished:
                 return caused, left, record.at
         elif isinstance(record, Intended) and _awaits(left, record):
             # An ordered restart takes along the writes that wait for a reboot.
@@ -266,7 +297,7 @@ def _caused(
                 need_reboot.remove(record.subject)
             elif record.verb is Verb.CONFIGURE and record.impact >= Impact.REBOOT:
                 need_reboot.add(record.subject)
-    return caused, left, None if active.awaits_work else active.at
+    return caused, left, None
 
 
 def _awaits(active: CommitActive, intended: Intended) -> bool:
@@ -381,6 +412,10 @@ def headline(found: CommitReport) -> str:
         if silent := [guest.name for guest in found.guests if guest.boot is not None]:
             limits.append(f"qlop has not seen the boot of {', '.join(silent)}")
         limits += [f"node {node} is not in the cluster" for node in found.unjoined]
+        if found.replaced:
+            limits.append(
+                f"later commits have replaced the change of {names_text(found.replaced)}"
+            )
         but = "; ".join(limits)
         if not found.is_complete:
             return f"Only partly complete: {but}. qlop finished the rest {when}"
@@ -524,7 +559,11 @@ def report_markdown(found: CommitReport) -> str:
         lines += ["No guest was changed.", ""]
     for names, problem in _untold_problems(found):
         lines += [f"**Not complete:** {escaped(f'{names}: {problem}')}", ""]
-    lines += [*outcome_markdown(_outcomes_with_problems(found)), _undo_text(found), ""]
+    lines += outcome_markdown(_outcomes_with_problems(found))
+    if len(found.edits) > 1:
+        listed = (f"- {escaped(text)}" for text in _edit_texts(found))
+        lines += ["These commits came into force together:", "", *listed, ""]
+    lines += [_undo_text(found), ""]
     if found.attempts:
         shown = [
             one for entry in found.attempts for one in history.entry_lines(entry, now=_end(found))

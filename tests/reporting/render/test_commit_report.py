@@ -3,13 +3,15 @@
 from dataclasses import replace
 from datetime import timedelta
 
+import pytest
+
 from qlop.model.action import expect
 from qlop.model.action.verb import Verb
 from qlop.model.addresses.own_addresses import GuestAddress, Source
 from qlop.model.desired.commit import Commit
 from qlop.model.guest.health import Condition, Health
 from qlop.model.guest.impact import Impact
-from qlop.model.history.commits import CommitActive, CommitDone, Consequence
+from qlop.model.history.commits import CommitActive, CommitDone, Consequence, Edit
 from qlop.model.history.records import Finished, Intended, JournalRecord, Outcome
 from qlop.model.ids import GuestName, ServiceName
 from qlop.model.outcomes.key_outcome import KeyOutcome, TakesEffect
@@ -126,6 +128,45 @@ def test_replaced_commit_is_not_reported_as_complete() -> None:
 
     assert found.is_replaced
     assert "Replaced by later commits" in report_markdown(found)
+
+
+@pytest.mark.parametrize("finished", [(), (DB,)])
+def test_replaced_service_counts_unless_it_was_complete(finished) -> None:
+    part = CommitDone(at=at(1), commit=FIRST, subjects=(), services=finished)
+    end = CommitDone(at=at(3), commit=FIRST)
+
+    found = of(active(0, FIRST, SIMRS, DB), part, active(2, SECOND, DB), end)
+
+    assert found.is_complete is bool(finished)
+    assert ("have replaced the change of db" in report_markdown(found)) is not found.is_complete
+
+
+def pushed(first: tuple[ServiceName, ...], *services: ServiceName) -> CommitActive:
+    edits = (Edit(commit=FIRST, services=first), Edit(commit=SECOND, services=(DB,)))
+    return replace(active(0, SECOND, *services), edits=edits)
+
+
+def test_commit_that_the_same_push_reverts_is_not_complete() -> None:
+    assert not of(pushed((DB,))).is_complete
+    assert of(pushed((DB,)), commit=SECOND).is_complete
+
+
+def test_part_of_a_push_waits_for_all_consequences() -> None:
+    both = replace(pushed((SIMRS,), SIMRS, DB), consequences=(Consequence(subject="apm"),))
+    own = CommitDone(at=at(1), commit=SECOND, subjects=(), services=(SIMRS,))
+    caused = CommitDone(at=at(2), commit=SECOND, subjects=("apm",))
+
+    assert of(both, own).done_at is None
+    assert of(both, own, caused).done_at == at(2)
+    assert of(both, own, caused, commit=SECOND).done_at is None
+    assert of(both, active(1, replace(FIRST, id="c" * 40), SIMRS)).done_at is None
+
+
+def test_part_without_services_shares_the_end_of_the_consequences() -> None:
+    both = replace(pushed((), DB), consequences=(Consequence(subject="apm"),))
+
+    assert of(pushed((), DB)).is_complete
+    assert of(both, active(1, replace(FIRST, id="c" * 40), DB)).is_replaced
 
 
 def test_commit_without_consequences_is_complete_at_once() -> None:

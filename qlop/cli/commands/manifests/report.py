@@ -91,7 +91,10 @@ def report(
             _end_if_refused(commit, daemon)
         document = _document(reply) if isinstance(reply, DaemonReply) else {}
         is_complete = bool(document.get("is_complete"))
-        if (is_complete and not document.get("awaits_agent")) or time.monotonic() >= deadline:
+        has_ended = (
+            not document.get("awaits_agent") if is_complete else document.get("is_replaced")
+        )
+        if has_ended or time.monotonic() >= deadline:
             break
         people.note({} if poll.is_settling else _for_person(document))
         poll.pause(POLL_S)

@@ -8,22 +8,36 @@ from collections.abc import Collection, Iterator
 from dataclasses import replace
 
 from qlop.cycle.planner import planner
+from qlop.model.action.action_id import approval_key
 from qlop.model.desired.state import Desired
-from qlop.model.history.commits import Consequence
-from qlop.model.ids import ServiceName
+from qlop.model.history.commits import CommitActive, Consequence
+from qlop.model.ids import ActionId, ServiceName
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.status.consequences import UNHEALTHY, work_left
 from qlop.model.status.status import Status
 from qlop.model.verdict import Act, Held, Verdict
 
 
+def plan_with(inputs: PlanInput, before: Desired) -> Plan:
+    """Return the plan that the cluster would have without the commit."""
+    return planner.what_if(replace(_when_idle(inputs), desired=before))
+
+
+def earlier_requests(old: Plan, active: CommitActive) -> tuple[ActionId, ...]:
+    """Return the older requests of the edited guests, unless a key of the commit may wait for them."""
+    lacking = {guest for one in active.changes or () if one.is_open for guest in one.guests}
+    return tuple(
+        approval_key(request.action)
+        for request in old.awaiting_approval
+        if request.service in active.services and request.action.subject not in lacking
+    )
+
+
 def consequences(
-    inputs: PlanInput, before: Desired, status: Status, edited: Collection[ServiceName]
+    inputs: PlanInput, old: Plan, status: Status, edited: Collection[ServiceName]
 ) -> Iterator[Consequence]:
-    """Yield the guests and objects with work that they would not have with ``before``."""
-    idle = _when_idle(inputs)
-    old = planner.what_if(replace(idle, desired=before))
-    new = planner.what_if(idle)
+    """Yield the guests and objects with work that they would not have in the plan ``old``."""
+    new = planner.what_if(_when_idle(inputs))
     old_verdicts = _verdicts(old)
     new_verdicts = _verdicts(new)
     earlier = work_left(old_verdicts, old.awaiting_approval)

@@ -1,6 +1,6 @@
 """Decide when a commit begins, and when its changes are complete."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import replace
 
 from qlop.cycle.controller.git import caused_work
@@ -9,12 +9,12 @@ from qlop.model.desired import pruning
 from qlop.model.desired.commit import Commit
 from qlop.model.desired.state import Desired
 from qlop.model.guest.guest import Power
-from qlop.model.history.commits import CommitActive, CommitDone, Consequence
+from qlop.model.history.commits import CommitActive, CommitDone
 from qlop.model.history.records import CommitRecord, History
 from qlop.model.ids import ServiceName
 from qlop.model.messages.finding import Origin
 from qlop.model.plan.plan import Plan, PlanInput
-from qlop.model.status.commit_outcomes import unbooted, ungrown
+from qlop.model.status.commit_outcomes import asking_for_others, unbooted, ungrown
 from qlop.model.status.consequences import unfinished
 from qlop.model.status.status import Status, SubjectStatus
 from qlop.model.verdict import KEEPING, Held
@@ -39,21 +39,25 @@ def new_records(
     """
     if commit is not None and commit.id != history.commit:
         services = (*changed_services(before, now), *_newly_pruned(before, now, status))
-        if commit.is_by_qlop:
-            services = _without_waiting(services, history)
         unique = tuple(dict.fromkeys(services))
         yield CommitActive(at=status.at, commit=commit, services=unique, follows=history.commit)
     elif not status.stalled:
         for active in history.incomplete_commits.values():
             if is_complete(active, status):
                 yield CommitDone(at=status.at, commit=active.commit)
-            elif subjects := _finished(active.consequences or (), status):
-                yield CommitDone(at=status.at, commit=active.commit, subjects=subjects)
+            else:
+                yield from _finished_part(active, status)
 
 
-def _finished(consequences: Sequence[Consequence], status: Status) -> tuple[str, ...]:
-    left = {subject.name for subject in unfinished(consequences, status)}
-    return tuple(each.subject for each in consequences if each.subject not in left)
+def _finished_part(active: CommitActive, status: Status) -> Iterator[CommitDone]:
+    """Yield the consequences and the services of an incomplete commit that are newly finished."""
+    caused = active.consequences or ()
+    left = {subject.name for subject in unfinished(caused, status)}
+    subjects = tuple(each.subject for each in caused if each.subject not in left)
+    settled = {*active.services} - _unsettled(active, status) - {*(active.finished or ())}
+    if subjects or settled:
+        services = tuple(sorted(settled))
+        yield CommitDone(at=status.at, commit=active.commit, subjects=subjects, services=services)
 
 
 def with_changes(
@@ -65,23 +69,15 @@ def with_changes(
     status: Status,
 ) -> CommitActive:
     """Return a new commit with its changed keys, and with the work that it causes elsewhere."""
+    with contained(_CHANGED_KEYS):
+        active = replace(active, changes=all_guests.changed_keys(inputs, plan, before))
     if before is not None and all_guests.differ(before, inputs.desired):
         with contained(_CONSEQUENCES):
-            caused = caused_work.consequences(inputs, before, status, active.services)
-            active = replace(active, consequences=tuple(caused) or None)
-    with contained(_CHANGED_KEYS):
-        return replace(active, changes=all_guests.changed_keys(inputs, plan, before))
+            old = caused_work.plan_with(inputs, before)
+            caused = tuple(caused_work.consequences(inputs, old, status, active.services))
+            earlier = caused_work.earlier_requests(old, active)
+            active = replace(active, consequences=caused or None, earlier=earlier)
     return active
-
-
-def _without_waiting(
-    services: tuple[ServiceName, ...], history: History
-) -> tuple[ServiceName, ...]:
-    """Return the services in which no change of an earlier commit waits."""
-    waiting = set[ServiceName]()
-    for earlier in history.incomplete_commits.values():
-        waiting.update(earlier.services)
-    return tuple(name for name in services if name not in waiting)
 
 
 def changed_services(before: Desired | None, now: Desired) -> tuple[ServiceName, ...]:
@@ -106,16 +102,16 @@ def _newly_pruned(before: Desired | None, now: Desired, status: Status) -> list[
 
 def is_complete(active: CommitActive, status: Status) -> bool:
     """Return whether all guests of the changed services match and work, and nothing else is left."""
-    if not all(map(is_settled, guests_of(active, status))):
-        return False
-    if unfinished(active.consequences or (), status):
-        return False
-    return not unbooted(active, status) and not ungrown(active, status)
+    return not _unsettled(active, status) and not unfinished(active.consequences or (), status)
 
 
-def guests_of(active: CommitActive, status: Status) -> tuple[SubjectStatus, ...]:
-    """Return the guests that the commit may change."""
-    return tuple(one for one in status.subjects if one.service in active.awaited)
+def _unsettled(active: CommitActive, status: Status) -> set[ServiceName]:
+    """Return the services with guests for which the commit waits."""
+    awaited = {*active.awaited}
+    left = {one.name for one in status.subjects if one.service in awaited and not is_settled(one)}
+    left -= asking_for_others(active, status)
+    left |= unbooted(active, status) | ungrown(active, status)
+    return {one.service for one in status.subjects if one.name in left}
 
 
 def is_settled(subject: SubjectStatus) -> bool:

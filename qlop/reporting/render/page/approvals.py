@@ -32,7 +32,7 @@ from qlop.reporting.descriptions.request import (
     other_applied,
     undoes_change_by_hand,
 )
-from qlop.reporting.descriptions.request_commit import commit_behind
+from qlop.reporting.descriptions.request_commit import commits_behind
 from qlop.reporting.render.plan import approval_document, asked_about
 from qlop.reporting.render.status.situation import Fields, Situation
 
@@ -140,7 +140,8 @@ def _approval(planned: Planned, commit: Commit | None, labels: Labels) -> Fields
 
 def _commit(planned: Planned, situation: Situation) -> Commit | None:
     desired = situation.inputs.desired if situation.inputs is not None else None
-    return commit_behind(planned, situation.status, desired)
+    commits = commits_behind(planned, situation.status, desired)
+    return commits[-1] if commits else None
 
 
 def _undo_cost(planned: Planned) -> str:

@@ -33,7 +33,7 @@ from qlop.model.times.local_time import local_text
 from qlop.model.units import counted
 from qlop.model.verdict import SubjectVerdict, is_old_name
 from qlop.reporting.descriptions.order import order_document, order_lines, order_text, with_end
-from qlop.reporting.descriptions.request_commit import commit_behind
+from qlop.reporting.descriptions.request_commit import commits_behind
 from qlop.reporting.problems.accepted import problem_document
 from qlop.reporting.problems.find import of_guests_in_lost_networks
 from qlop.reporting.render import status_tables as tables
@@ -365,9 +365,10 @@ def _inflight_document(subject: SubjectStatus | ObjectStatus) -> Document | None
 
 
 def _ask(planned: Planned, status: Status) -> Document:
-    """Return a request for an approval. Its text ends with the last commit for its service."""
+    """Return a request for an approval. Its text ends with the commits behind it."""
     document = approval_document(planned)
-    if commit := commit_behind(planned, status, status.desired):
+    for index, commit in enumerate(commits_behind(planned, status, status.desired)):
         assert isinstance(document["text"], list), "it is a list of lines"
-        document["text"] += plain([line(f"  from {commit_text(commit)}")]).splitlines()
+        word = "or" if index else "from"
+        document["text"] += plain([line(f"  {word} {commit_text(commit)}")]).splitlines()
     return document

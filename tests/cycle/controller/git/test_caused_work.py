@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from qlop.cycle.controller.git.caused_work import consequences
+from qlop.cycle.controller.git.caused_work import consequences, plan_with
 from qlop.cycle.controller.git.commit_progress import is_complete
 from qlop.model.desired.state import Placement
 from qlop.model.guest.health import Condition, Health
@@ -70,4 +70,4 @@ def test_rule_of_one_service_gives_another_one_work(guest, edited, expected) -> 
     inputs = b.plan_input(now, b.observed(b.guest(), db))
     status = replace(worlds.STATUS, subjects=(guest,))
 
-    assert [*consequences(inputs, before, status, edited)] == expected
+    assert [*consequences(inputs, plan_with(inputs, before), status, edited)] == expected

@@ -4,17 +4,21 @@ from dataclasses import replace
 
 import pytest
 
+from qlop.cycle.controller.git.caused_work import earlier_requests
 from qlop.cycle.controller.git.commit_progress import (
     changed_services,
     is_complete,
     new_records,
 )
+from qlop.model.action.action_id import approval_key
 from qlop.model.desired.site_policy import Prune, Pruning
 from qlop.model.desired.state import Desired
+from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.health import Condition, Health
 from qlop.model.history.commits import CommitActive, CommitDone
 from qlop.model.history.folds.fold import fold
-from qlop.model.ids import ServiceName
+from qlop.model.ids import GuestName, ServiceName
+from qlop.model.outcomes.changed_key import GUEST, ChangedKey
 from qlop.model.status.status import SubjectStatus
 from qlop.model.verdict import Act, Converged, Held, Hold
 from tests.reporting.render import worlds
@@ -107,16 +111,90 @@ def test_changed_services_are_found() -> None:
     assert changed_services(None, desired) == tuple(desired.services)
 
 
-@pytest.mark.parametrize("is_by_qlop", [True, False])
-def test_only_a_persons_commit_takes_over_a_waiting_change(*, is_by_qlop: bool) -> None:
-    desired = worlds.INPUT.desired
-    waiting = next(iter(desired.services))
-    history = fold([replace(ACTIVE, services=(waiting,))])
-    commit = replace(COMMIT, id="b" * 40, is_by_qlop=is_by_qlop)
-
-    (record,) = new_records(
-        history=history, commit=commit, before=None, now=desired, status=worlds.STATUS
+def with_keys(active: CommitActive, *keys: str, guest: str = "web-1") -> CommitActive:
+    changes = (
+        ChangedKey(guests=(GuestName(guest),), kind=GuestKind.VM, key=key, field=key)
+        for key in keys
     )
+    return replace(active, changes=tuple(changes))
 
-    assert (waiting in record.services) is not is_by_qlop
-    assert record.follows == COMMIT.id
+
+@pytest.mark.parametrize(
+    ("first", "second", "earlier", "stays"),
+    [
+        pytest.param(["memory"], ["onBoot"], (), True, id="other-key"),
+        pytest.param(["disks.scsi1"], ["disks.scsi10"], (), True, id="other-disk"),
+        pytest.param(["memory"], ["memory", "onBoot"], (), False, id="same-key"),
+        pytest.param(["disks.scsi1"], ["disks.scsi1.size"], (), False, id="inner-key"),
+        pytest.param(["disks.scsi1.size"], ["disks.scsi1"], (), False, id="outer-key"),
+        pytest.param([GUEST], ["memory"], (), False, id="new-guest"),
+        pytest.param(["memory"], [GUEST], (), False, id="removed-guest"),
+        pytest.param([], ["memory"], (), False, id="first-unknown"),
+        pytest.param(["memory"], [], (), False, id="second-unknown"),
+        pytest.param(["memory"], ["onBoot"], None, False, id="of-an-older-release"),
+    ],
+)
+def test_only_a_commit_of_the_same_key_takes_over(first, second, earlier, stays) -> None:
+    later = replace(ACTIVE, commit=replace(COMMIT, id="b" * 40), earlier=earlier)
+
+    history = fold([with_keys(ACTIVE, *first), with_keys(later, *second)])
+
+    assert (COMMIT.id in history.incomplete_commits) is stays
+
+
+def test_finished_service_is_recorded_once() -> None:
+    desired = worlds.INPUT.desired
+    other = replace(READY, name="db", service=ServiceName("db"), verdict=HELD)
+    status = replace(worlds.STATUS, subjects=(READY, other), stalled="")
+    both = replace(ACTIVE, services=(WEB, other.service))
+
+    def records(*known: CommitActive | CommitDone) -> list[CommitActive | CommitDone]:
+        history = fold(known)
+        return [
+            *new_records(
+                history=history, commit=COMMIT, before=desired, now=desired, status=status
+            )
+        ]
+
+    part = CommitDone(at=status.at, commit=ACTIVE.commit, subjects=(), services=(WEB,))
+    assert records(both) == [part]
+    assert records(both, part) == []
+
+
+REBOOT = replace(
+    worlds.REBOOT, action=replace(worlds.REBOOT.action, subject=READY.name), service=WEB
+)
+ASKS = Held(reason=Hold.APPROVAL, message="Waiting for an approval", repeats_request=True)
+KNOWN = (approval_key(REBOOT.action),)
+
+
+@pytest.mark.parametrize(
+    ("changes", "requests", "earlier", "expected"),
+    [
+        pytest.param({}, [REBOOT], KNOWN, True, id="earlier-request"),
+        pytest.param({}, [REBOOT], (), False, id="own-request"),
+        pytest.param({}, [], KNOWN, False, id="request-of-an-object"),
+        pytest.param({"verdict": WAITS}, [REBOOT], KNOWN, False, id="other-hold"),
+        pytest.param({"verdict": Act(actions=(), held=ASKS)}, [REBOOT], KNOWN, False, id="acts"),
+        pytest.param({"health": health(Condition.UNHEALTHY)}, [REBOOT], KNOWN, False, id="sick"),
+    ],
+)
+def test_commit_does_not_wait_for_an_earlier_request(changes, requests, earlier, expected) -> None:
+    guest = replace(READY, **{"verdict": ASKS, **changes})
+    status = replace(worlds.STATUS, subjects=(guest,), awaiting_approval=tuple(requests))
+
+    assert is_complete(replace(ACTIVE, earlier=earlier), status) is expected
+
+
+def test_earlier_request_counts_if_a_key_of_the_commit_may_wait_for_it() -> None:
+    whole = ChangedKey(
+        guests=(READY.name,), kind=GuestKind.VM, key=GUEST, field=GUEST, is_open=True
+    )
+    lacking = replace(ACTIVE, changes=(whole,), earlier=KNOWN)
+    old = replace(worlds.PLAN, awaiting_approval=(REBOOT, worlds.REBOOT))
+    guest = replace(READY, verdict=ASKS)
+    status = replace(worlds.STATUS, subjects=(guest,), awaiting_approval=(REBOOT,))
+
+    assert earlier_requests(old, with_keys(ACTIVE, "onBoot")) == KNOWN
+    assert earlier_requests(old, lacking) == ()
+    assert not is_complete(lacking, status)
