@@ -70,13 +70,13 @@ def progress_of(view: View, wanted: Sequence[str]) -> list[OrderProgress]:
     if view.status is None:
         raise NoAnswerError(503)
 
-    labels, steps = view.labels, []
+    text = view.labels.text
+    steps = []
     for order in map(active.get, wanted):
         step = order_progress.REVOKED
         if isinstance(order, Followed):
             step = order_progress.progress(order, view.inputs, view.status, view.records)
-        message, remedy = labels.text(step.message), labels.text(step.remedy)
-        steps.append(replace(step, message=message, remedy=remedy))
+        steps.append(replace(step, message=text(step.message), remedy=text(step.remedy)))
     return steps
 
 

@@ -21,7 +21,8 @@ def snapshots(inputs: PlanInput, plan: Plan) -> list[OrderId]:
 
 
 def _is_gone(order: KeepSnapshot, inputs: PlanInput) -> bool:
-    guest, history = inputs.observed.guests.get(order.vmid), inputs.history
+    guest = inputs.observed.guests.get(order.vmid)
+    history = inputs.history
     if guest is None:
         # A missing guest may come back with its snapshots, for example from a replica.
         is_missing = any(lost.guest.vmid == order.vmid for lost in history.vanished.values())
