@@ -107,4 +107,6 @@ def test_merge_that_the_daemon_has_skipped_has_a_report(tmp_path):
         shown = site.type(f"qlop report {merge}")
 
         assert "by Budi: Two sockets" in shown
-        assert "Merge branch" not in shown
+        assert shown.startswith(f"commit {merge[:10]}")
+        assert shown.count("Merge branch") == 1
+        assert "Still more" not in shown

@@ -9,6 +9,7 @@ from tests.inherited.test_commit_authors import SOCKETS, commit, edit_wiki
 from tests.inherited.test_protected_branch import BRANCH, KEPT_S, MERGES, protected, server, shown
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(300)]  # runs a daemon
+BACKUP = "backup: {storage: nas, schedule: '02:00'}"
 NO_BOOT = "onBoot: true", "onBoot: false"
 
 
@@ -64,6 +65,21 @@ def test_commit_of_another_key_leaves_a_waiting_change_to_its_author(tmp_path, c
         assert "Complete at" in result
         assert "down for" in result
         assert "down for" not in shown(site, "qlop report HEAD")
+
+
+def test_question_about_a_job_does_not_disturb_the_commits(tmp_path):
+    with protected(tmp_path, "intranet", by_hand="ask", privileges=["BACKUP_JOBS"]) as site:
+        commit(site, "intranet", ("spec:\n", f"spec:\n  {BACKUP}\n"), "A backup", "Ani")
+        push(site)
+        (job,) = [name for name in site.cluster.world.jobs if "qlop" in name]
+        site.in_api("PUT", f"/cluster/backup/{job}", schedule="03:00")
+        site.sleep_through(900)
+        add_socket(site)
+        own = push(site)
+        by_colleague(site)
+
+        assert "Complete at" in shown(site, "qlop report HEAD")
+        assert "Not complete" in shown(site, f"qlop report {own}")
 
 
 def test_two_commits_wait_for_one_reboot(tmp_path):

@@ -101,7 +101,8 @@ class CommitActive:
         shared = {*later.services}.intersection(self.awaited)
         if later.earlier is None:
             return shared
-        own, new = self._keys_by_service(), later._keys_by_service()
+        own = self._keys_by_service()
+        new = later._keys_by_service()
         return {name for name in shared if _overlap(own[name], new[name])}
 
     def _keys_by_service(self) -> defaultdict[str, set[str]]:
@@ -120,9 +121,10 @@ class CommitActive:
         later = {name for each in self.edits[end:] for name in each.services} - own
         changes = (
             replace(
-                one, guests=tuple(name for name in one.guests if later.isdisjoint(owners_of(name)))
+                change,
+                guests=tuple(name for name in change.guests if later.isdisjoint(owners_of(name))),
             )
-            for one in self.changes or ()
+            for change in self.changes or ()
         )
         services = tuple(name for name in self.services if name not in later)
         if self.consequences and not services:
@@ -163,7 +165,7 @@ def _overlap(first: set[str], second: set[str]) -> bool:
     """Return whether two changes of a service may share a value. An empty set is unknown."""
     if not first or not second or GUEST in first | second:
         return True
-    pairs = (sorted((f"{one}.", f"{other}.")) for one in first for other in second)
+    pairs = (sorted((f"{key}.", f"{other}.")) for key in first for other in second)
     return any(inner.startswith(outer) for outer, inner in pairs)
 
 

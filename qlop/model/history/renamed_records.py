@@ -63,7 +63,7 @@ def _renamed(record: JournalRecord, rename: Rename) -> JournalRecord:
         case CommitDone(subjects=tuple() as subjects):
             subjects = tuple(new_guest(rename, name) for name in subjects)
             services = record.services and tuple(
-                new_service(rename, one) for one in record.services
+                new_service(rename, name) for name in record.services
             )
             return replace(record, subjects=subjects, services=services)
         case GuestsSeen():

@@ -26,10 +26,12 @@ def outcomes_since(
     waiting = _waiting(status) if status is not None and changes else Waiting()
     if is_done:
         # The holds of guests have other causes now. A commit does not wait for jobs and rules.
-        commits = [one for one in later if isinstance(one, CommitActive)]
+        commits = [record for record in later if isinstance(record, CommitActive)]
         edited = {name for commit in commits for name in commit.services}
         reboots = {
-            name: one for name, one in waiting.own_reboots.items() if one.service not in edited
+            name: reboot
+            for name, reboot in waiting.own_reboots.items()
+            if reboot.service not in edited
         }
         waiting = Waiting(
             object_holds={} if commits else waiting.object_holds, own_reboots=reboots
@@ -46,7 +48,7 @@ def asking_for_others(active: CommitActive, status: Status) -> set[GuestName]:
     """Return the guests that work, and only wait for answers that the commit has not asked for."""
     waiting = _waiting(status)
     outcomes = outcomes_of(active.changes or (), waiting)
-    own = {one.guest for one in outcomes if one.outcome is TakesEffect.WAITS_FOR_PERSON}
+    own = {key.guest for key in outcomes if key.outcome is TakesEffect.WAITS_FOR_PERSON}
     for guest, requests in waiting.requests.items():
         for request in requests:
             is_from_pve = request.is_by_hand or request == waiting.own_reboots.get(guest)

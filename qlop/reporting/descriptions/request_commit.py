@@ -33,7 +33,9 @@ def commits_for(step: PlannedAction, incomplete: Collection[CommitActive]) -> li
         for key in active.changes or ()
         if step.action.subject in key.guests and changes_field(step, key.kind, key.field)
     ]
-    commits = (one for active in with_key or incomplete for one in active.commits_of(step.service))
+    commits = (
+        commit for active in with_key or incomplete for commit in active.commits_of(step.service)
+    )
     return [*dict.fromkeys(commits)]
 
 

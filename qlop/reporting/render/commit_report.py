@@ -161,7 +161,10 @@ def report(
     if asked is not None:
         active = active.until(asked)
         # A revert in the same push leaves no trace in the services of the whole.
-        edited = {*active.services, *(name for one in active.edits or () for name in one.services)}
+        edited = {
+            *active.services,
+            *(name for edit in active.edits or () for name in edit.services),
+        }
     caused, left, done_at = _caused(active, later, is_part=asked is not None)
     replaced = tuple(sorted(edited - {*left.services, *(left.finished or ())}))
     if done_at is not None:

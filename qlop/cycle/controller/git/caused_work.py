@@ -12,7 +12,7 @@ from qlop.model.action.action_id import approval_key
 from qlop.model.desired.state import Desired
 from qlop.model.history.commits import CommitActive, Consequence
 from qlop.model.ids import ActionId, ServiceName
-from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.model.status.consequences import UNHEALTHY, work_left
 from qlop.model.status.status import Status
 from qlop.model.verdict import Act, Held, Verdict
@@ -25,10 +25,11 @@ def plan_with(inputs: PlanInput, before: Desired) -> Plan:
 
 def earlier_requests(old: Plan, active: CommitActive) -> tuple[ActionId, ...]:
     """Return the older requests of the edited guests, unless a key of the commit may wait for them."""
-    lacking = {guest for one in active.changes or () if one.is_open for guest in one.guests}
+    lacking = {guest for key in active.changes or () if key.is_open for guest in key.guests}
     return tuple(
         approval_key(request.action)
         for request in old.awaiting_approval
+        if isinstance(request, PlannedAction)
         if request.service in active.services and request.action.subject not in lacking
     )
 

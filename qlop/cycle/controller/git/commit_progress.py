@@ -108,10 +108,14 @@ def is_complete(active: CommitActive, status: Status) -> bool:
 def _unsettled(active: CommitActive, status: Status) -> set[ServiceName]:
     """Return the services with guests for which the commit waits."""
     awaited = {*active.awaited}
-    left = {one.name for one in status.subjects if one.service in awaited and not is_settled(one)}
+    left = {
+        guest.name
+        for guest in status.subjects
+        if guest.service in awaited and not is_settled(guest)
+    }
     left -= asking_for_others(active, status)
     left |= unbooted(active, status) | ungrown(active, status)
-    return {one.service for one in status.subjects if one.name in left}
+    return {guest.service for guest in status.subjects if guest.name in left}
 
 
 def is_settled(subject: SubjectStatus) -> bool:
