@@ -7,6 +7,7 @@ import pytest
 from tests.inherited.site import adopted
 from tests.inherited.test_commit_authors import SOCKETS, commit, edit_wiki
 from tests.inherited.test_protected_branch import BRANCH, KEPT_S, MERGES, protected, server, shown
+from tests.inherited.test_reviews import NIGHT
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(300)]  # runs a daemon
 BACKUP = "backup: {storage: nas, schedule: '02:00'}"
@@ -191,3 +192,25 @@ def test_commit_is_not_judged_by_a_later_one_of_the_same_fetch(tmp_path):
         assert "intranet" not in result
         assert "by Citra" in shown(site, "qlop report HEAD --markdown")
         assert site.exit_code == 3
+
+
+def resize_at_night(site):
+    site.edit("cluster", f"policy: {{windows: [{NIGHT}]}}")
+    site.edit("booking", "cpu: {sockets: 2}\nchanges: {impact: {reboot: window}}")
+    site.push("Resize at night")
+
+
+def test_change_in_pve_of_a_guest_that_inherits_a_key_is_not_booked(tmp_path):
+    with adopted(tmp_path, "booking", "wiki") as site:
+        in_gui(site, "wiki", memory="2048")
+        resize_at_night(site)
+        site.wait(120)
+
+        assert "wiki" not in shown(site, "qlop report HEAD")
+        site.type("qlop undo wiki")
+        site.sleep_through(3600)
+
+        result = shown(site, "qlop report HEAD --markdown")
+        assert site.guest("wiki").config["memory"] == "1024"
+        assert (site.exit_code, "wiki" in result) == (0, False), result
+        assert site.guest("booking").config["sockets"] == "2"

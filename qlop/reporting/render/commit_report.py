@@ -304,6 +304,10 @@ def _caused(
 
 
 def _awaits(active: CommitActive, intended: Intended) -> bool:
+    if intended.service in (active.finished or ()) and not active.consequences:
+        return (
+            False  # A consequence, such as a file, may still need actions of a finished service.
+        )
     subjects = (consequence.subject for consequence in active.consequences or ())
     return intended.service in active.awaited or intended.subject in subjects
 

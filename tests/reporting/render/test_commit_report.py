@@ -141,6 +141,14 @@ def test_replaced_service_counts_unless_it_was_complete(finished) -> None:
     assert ("have replaced the change of db" in report_markdown(found)) is not found.is_complete
 
 
+@pytest.mark.parametrize("caused", [None, (Consequence(subject="file/simrs/motd"),)])
+def test_actions_of_a_finished_service_count_only_while_consequences_are_left(caused) -> None:
+    begun = replace(active(0, FIRST, SIMRS, DB), consequences=caused)
+    part = CommitDone(at=at(1), commit=FIRST, subjects=(), services=(SIMRS,))
+
+    assert bool(of(begun, part, REBOOT, done(REBOOT, 0.5)).attempts) is bool(caused)
+
+
 def pushed(first: tuple[ServiceName, ...], *services: ServiceName) -> CommitActive:
     edits = (Edit(commit=FIRST, services=first), Edit(commit=SECOND, services=(DB,)))
     return replace(active(0, SECOND, *services), edits=edits)
