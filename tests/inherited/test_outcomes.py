@@ -63,7 +63,9 @@ def test_new_defaults_are_told_before_and_after_the_merge(tmp_path):
         edit(site, "wiki", "spec:\n", "spec:\n  memroy: 1GiB\n")
         site.push("Make a typo")
         began = site.now()
-        assert "is refused" in site.type("qlop report HEAD --wait 5m", fails=True)
+        refusal = site.type("qlop report HEAD --wait 5m", fails=True)
+        assert "is refused" in refusal
+        assert "memroy" in refusal
         assert (site.now() - began).total_seconds() < 60
         site.revert()
         site.wait(30)

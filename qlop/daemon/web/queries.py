@@ -24,6 +24,7 @@ from qlop.model.text.route import Answer, NoAnswerError, Routes
 from qlop.reporting.render import (
     commit_report,
     event,
+    finding,
     plan,
     site_progress,
 )
@@ -101,9 +102,9 @@ def _commit(view: View, wanted: str) -> Answer:
 def _refusal(view: View, wanted: str) -> Answer:
     refused = view.status.refused if view.status is not None else None
     commit = refused.commit if refused is not None else None
-    if commit is None or not commit.id.startswith(wanted.lower()):
+    if refused is None or commit is None or not commit.id.startswith(wanted.lower()):
         raise NoAnswerError(404, f"Commit {line.printable(wanted)} is not refused.\n")
-    return {"commit": commit.id}, [line.line(f"Commit {commit.short_id} is refused.")]
+    return {"commit": commit.id}, finding.findings_lines(refused.errors)
 
 
 def _fleet(view: View) -> Answer:

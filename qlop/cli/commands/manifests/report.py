@@ -148,9 +148,11 @@ def _end_if_refused(commit: str, daemon: Daemon) -> None:
     Raises:
         CommandError: if the daemon has refused it.
     """
-    if isinstance(daemon_client.ask(daemon, "commits", commit, "refusal"), DaemonReply):
+    reply = daemon_client.ask(daemon, "commits", commit, "refusal")
+    if isinstance(reply, DaemonReply):
+        terminal.show_on_stderr(reply.lines)
         message = f"Commit {commit} is refused, and was never in force."
-        raise CommandError(message, "correct the errors that `qlop status` shows, and push again")
+        raise CommandError(message, "correct these errors, and push again")
 
 
 def _id_of(name: str, daemon: Daemon) -> str:
