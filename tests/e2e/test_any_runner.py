@@ -348,6 +348,7 @@ def test_report_waits_for_the_fetch_and_through_a_restart(tmp_path, monkeypatch)
     assert (early.returncode, "add --wait" in early.stderr) == (1, True), early
     assert (waiting.returncode, commit[:7] in shown) == (0, True), shown
     assert (refused.returncode, "is refused" in refused.stderr) == (1, True), refused
+    assert re.search(r"db.yaml:\d+.*memmory", refused.stderr), refused
 
 
 def test_standby_says_that_it_is_one(tmp_path):

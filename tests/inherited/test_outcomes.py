@@ -65,7 +65,7 @@ def test_new_defaults_are_told_before_and_after_the_merge(tmp_path):
         began = site.now()
         refusal = site.type("qlop report HEAD --wait 5m", fails=True)
         assert "is refused" in refusal
-        assert "memroy" in refusal
+        assert refusal.count("wiki.yaml:") == 1
         assert (site.now() - began).total_seconds() < 60
         site.revert()
         site.wait(30)

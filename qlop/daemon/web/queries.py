@@ -104,7 +104,9 @@ def _refusal(view: View, wanted: str) -> Answer:
     commit = refused.commit if refused is not None else None
     if refused is None or commit is None or not commit.id.startswith(wanted.lower()):
         raise NoAnswerError(404, f"Commit {line.printable(wanted)} is not refused.\n")
-    return {"commit": commit.id}, finding.findings_lines(refused.errors)
+    errors = finding.once_each(refused.errors)
+    lines = [line.line(f"{error.origin or commit.short_id}: {error.text}") for error in errors]
+    return {"commit": commit.id}, lines
 
 
 def _fleet(view: View) -> Answer:

@@ -150,9 +150,10 @@ def _end_if_refused(commit: str, daemon: Daemon) -> None:
     """
     reply = daemon_client.ask(daemon, "commits", commit, "refusal")
     if isinstance(reply, DaemonReply):
-        terminal.show_on_stderr(reply.lines)
+        if not isinstance(daemon, Path):  # Beside the daemon, the fetch has shown the errors.
+            terminal.show_on_stderr(reply.lines)
         message = f"Commit {commit} is refused, and was never in force."
-        raise CommandError(message, "correct these errors, and push again")
+        raise CommandError(message, "correct its errors, and push again")
 
 
 def _id_of(name: str, daemon: Daemon) -> str:
