@@ -361,3 +361,9 @@
     The servers of notifications and downloads get the same strict check of their certificates on Debian 12 as on Debian 13.
   step: >-
     If these servers have a private CA, it needs the extension `keyUsage`, and their certificates need `authorityKeyIdentifier`.
+
+- gain: >-
+    `qlop report` is never complete for a change that a later commit has replaced, and `--wait` ends at once for a replaced commit. Of
+    commits that came into force together, each is judged without the later ones.
+  step: >-
+    Expect the exit code 3 for a partly replaced commit. In JSON, it has `is_replaced`.
