@@ -15,7 +15,7 @@ from tests.e2e.served import service
 from tests.sources import git_server
 
 NOTES = "Hunter2"
-"""This password is in the notes of the guest db."""
+"""This password is in the notes and the command line of the guest db."""
 MAIN = {"all.yaml": served.PREAMBLE + service("app"), "db.yaml": service("db")}
 
 
@@ -70,7 +70,8 @@ def prepared(home: Path) -> Iterator[Runner]:
     clone = git_server.clone(home / "people")
     clone.push({**MAIN})
     db = served.managed_vm("db", 10011)
-    db = replace(db, config={**db.config, "description": f"{NOTES}\n{db.config['description']}"})
+    private = {"description": f"{NOTES}\n{db.config['description']}", "args": f"-name {NOTES}"}
+    db = replace(db, config={**db.config, **private})
     certificate, key, token = home / "page.pem", home / "key.pem", home / "token"
     public, private = self_signed.make(["qlop.test"], datetime.now(UTC))
     certificate.write_text(public)

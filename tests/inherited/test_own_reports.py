@@ -214,3 +214,67 @@ def test_change_in_pve_of_a_guest_that_inherits_a_key_is_not_booked(tmp_path):
         assert site.guest("wiki").config["memory"] == "1024"
         assert (site.exit_code, "wiki" in result) == (0, False), result
         assert site.guest("booking").config["sockets"] == "2"
+
+
+def code_of(site, revision):
+    site.type(f"qlop report {revision}")
+    return site.exit_code
+
+
+def test_finished_service_does_not_wait_for_a_later_commit(tmp_path):
+    with adopted(tmp_path, "intranet", "erp-app") as site:
+        site.edit("erp-app", "onBoot: false")
+        site.edit("intranet", "cpu: {sockets: 2}")
+        site.push("Edit both")
+        site.sleep_through(120)
+        first = head(site)
+        site.add("erp-app", "cpu: {sockets: 2}")
+        site.sleep_through(120)
+
+        site.type("qlop approve intranet")
+        site.sleep_through(300)
+
+        assert (code_of(site, first), code_of(site, "HEAD")) == (0, 3)
+
+
+def test_commit_does_not_wait_for_the_window_of_another(tmp_path):
+    with adopted(tmp_path, "booking") as site:
+        resize_at_night(site)
+        site.wait(120)
+        first = head(site)
+
+        site.add("booking", "onBoot: false")
+        site.wait(120)
+
+        assert (code_of(site, first), code_of(site, "HEAD")) == (3, 0)
+
+
+def test_commit_that_replaces_another_takes_its_waiting_reboot(tmp_path):
+    with adopted(tmp_path, "intranet") as site:
+        site.add("intranet", "{cpu: {sockets: 2}, onBoot: false}")
+        site.sleep_through(120)
+
+        site.add("intranet", "onBoot: true")
+        site.sleep_through(120)
+
+        assert code_of(site, "HEAD") == 3
+
+
+def test_revert_in_a_push_fails_no_later_commit(tmp_path):
+    with adopted(tmp_path, "intranet", "wiki", "dns") as site:
+        add_socket(site)
+        site.type("git revert --no-edit HEAD >/dev/null")
+        edit_wiki(site)
+        site.edit("dns", "onBoot: false")
+        site.push("Edit dns")
+        site.sleep_through(120)
+
+        assert code_of(site, "HEAD~") == 0
+
+
+def test_result_says_that_a_revert_shrinks_no_disk(tmp_path):
+    with adopted(tmp_path, "erp-app") as site:
+        site.add("erp-app", "disks: [{slot: scsi0, storage: local-lvm, size: 40GiB}]")
+        site.sleep_through(120)
+
+        assert "A disk can't shrink" in shown(site, "qlop report HEAD --markdown")

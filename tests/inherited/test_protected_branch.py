@@ -329,6 +329,9 @@ def test_further_edit_leaves_a_kept_job_in_the_branch(tmp_path, edited_first):
         proposed = server(site, "show", f"{BRANCH}:erp-app.yaml")
         assert ("03:00" in proposed, "onBoot: false" in proposed) == (True, True)
 
+        edit(site, onboot="1", delete="tags")
+        assert "03:00" in server(site, "show", f"{BRANCH}:erp-app.yaml")
+
 
 def test_needless_branch_with_a_commit_of_a_person_is_named_until_it_is_gone(tmp_path):
     with protected(tmp_path) as site:
@@ -343,10 +346,10 @@ def test_needless_branch_with_a_commit_of_a_person_is_named_until_it_is_gone(tmp
         merge(site, MERGES["squash"])
 
         assert branches(site) == [BRANCH]
-        assert f"{BRANCH} is no longer needed" in shown(site, "qlop status --all")
+        assert f"no longer needs the branch {BRANCH}" in shown(site, "qlop status --all")
         site.type(f"git push -q origin :{BRANCH} 2>/dev/null")
         site.sleep_through(180)
-        assert "no longer needed" not in shown(site, "qlop status --all")
+        assert "no longer needs" not in shown(site, "qlop status --all")
 
 
 def test_check_of_a_kept_pending_value_interrupts_nobody(tmp_path):

@@ -29,6 +29,11 @@ def propose(site: InheritedSite, **edits: str) -> None:
     )
 
 
+def with_much_data():
+    spec = part("erp-app")
+    return replace(spec, guests=(replace(spec.guests[0], used_gib=30),))
+
+
 def check(site: InheritedSite, option: str = "--markdown") -> str:
     shown = site.type(f"qlop plan --revision request --strict {option}", terminal=False)
     assert "reading the cluster instead" not in shown or "--fresh" in option
@@ -37,9 +42,7 @@ def check(site: InheritedSite, option: str = "--markdown") -> str:
 
 @pytest.mark.parametrize("option", ["--markdown", "--markdown --fresh"])
 def test_wrong_edit_fails_also_during_a_backup(tmp_path, option):
-    spec = part("erp-app")
-    large = replace(spec, guests=(replace(spec.guests[0], used_gib=30),))
-    with adopted(tmp_path, spec=large) as site:
+    with adopted(tmp_path, spec=with_much_data()) as site:
         propose(site, erp_app=SHRINK)
         params = {"vmid": "104", "storage": "nas"}
         backup = Step(method="POST", path="/nodes/pve2/vzdump", params=params)
@@ -100,7 +103,14 @@ def test_request_shows_no_command_line_from_pve(tmp_path):
 
         for option in ("", "--markdown", "--json"):
             shown = check(site, option)
-            assert ("Tulip" in shown, "/bin/x" in shown) == (False, True)
+            assert ("Tulip" in shown, "entrypoint" in shown) == (False, True)
+
+        site.add("wiki", "container: {entrypoint: /bin/x}")
+        site.wait(30)
+        site.type("qlop approve wiki")
+        site.sleep_through(200)
+        propose(site, wiki="container: {entrypoint: null}")
+        assert ("Tulip" in check(site), "Tulip" in check(site, "--json")) == (False, False)
 
 
 def test_cycle_waits_for_no_silent_agent_because_of_a_request(tmp_path, monkeypatch):
@@ -171,5 +181,24 @@ def test_rule_for_one_service_does_not_describe_the_others(tmp_path):
         propose(site, cluster="policy: {prune: {services: {wiki: destroy}}}")
         assert "unless their service" not in check(site)
 
-        propose(site, cluster="policy: {prune: {mode: stop}}")
-        assert "are shut down, unless their service" in check(site)
+        for value in ("{mode: stop}", "stop"):
+            propose(site, cluster=f"policy: {{prune: {value}}}")
+            assert "are shut down, unless their service" in check(site)
+
+
+def test_wrong_edit_fails_also_during_a_task_without_a_lock(tmp_path):
+    with adopted(tmp_path, spec=with_much_data()) as site:
+        propose(site, erp_app=SHRINK)
+        site.in_gui("erp-app", "POST", "/move_disk", disk="scsi0", storage="nas")
+        assert any(task.end_at is None for task in site.cluster.world.tasks.values())
+
+        assert ("shrink" in check(site), site.exit_code) == (True, 3)
+
+
+def test_removal_does_not_pass_while_the_repository_is_unreadable(tmp_path):
+    with adopted(tmp_path, "dns", "wiki") as site:
+        site.stop_daemon()
+        site.manifest("dns").unlink()
+        (tmp_path / "cluster.git").rename(tmp_path / "gone.git")
+
+        assert "unknown whether" in site.type("qlop plan . --strict", fails=True)

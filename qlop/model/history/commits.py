@@ -61,6 +61,11 @@ class CommitActive:
         return (*self.services, *(self.unblocked or ()))
 
     @property
+    def unfinished(self) -> set[ServiceName]:
+        """Return the awaited services that were not complete yet. Later work has other causes."""
+        return {*self.awaited} - {*(self.finished or ())}
+
+    @property
     def awaits_work(self) -> bool:
         """Return whether the commit is not complete as soon as it is in force."""
         return bool(self.awaited or self.consequences)
@@ -153,6 +158,11 @@ class CommitDone:
     """If set, only these consequences are finished. Their later work has other causes."""
     services: tuple[ServiceName, ...] | None = None
     """With ``subjects``: the services that are complete while others are not."""
+
+
+def window_wait(guest: str) -> ActionId:
+    """Return the entry of ``CommitActive.earlier`` for a change that waits for its window."""
+    return ActionId(f"window/{guest}")
 
 
 def owners_of(guest: str) -> tuple[str, ...]:

@@ -1,11 +1,11 @@
 """Describe the changes of a planned action in the words of the manifests.
 
-Tables show no notes, and no command line that is only in PVE. Sentences that reach the journal or a
+Tables show no notes and no command lines. Sentences that reach the journal or a
 notification leave out all values that may be secret.
 """
 
 import re
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
 
 from qlop.model.action import action as act
@@ -27,7 +27,7 @@ WITH_REBOOT = "will take effect with a reboot"
 Step = ProposedAction | PlannedObject
 
 HIDDEN_NOTES = "(not shown)"
-_PRIVATE = options_where(lambda rule: rule.shown is Shown.NEVER)
+PRIVATE = options_where(lambda rule: rule.shown is Shown.NEVER)
 """The present values of these options may have a password that is not in git."""
 _OWN_FIELDS = frozenset({"owner mark", "smbios1"})
 """qlop recognizes its guests by these fields. They tell people nothing."""
@@ -47,17 +47,14 @@ _INTERVAL = re.compile(r"\*/(\d+)(:00)?")
 
 def shown(changes: Iterable[Change]) -> list[Change]:
     """Return changes without private texts from PVE. Plans end up in pull requests and logs."""
-    return [
-        replace(change, old=change.old and HIDDEN_NOTES) if change.field in _PRIVATE else change
-        for change in _without_notes(changes)
-    ]
+    return _hidden(changes, PRIVATE | {NOTES})
 
 
-def _without_notes(changes: Iterable[Change]) -> list[Change]:
-    """Hide both texts. The new one too may be from people: a revert gets their notes."""
+def _hidden(changes: Iterable[Change], fields: Collection[str]) -> list[Change]:
+    """Hide both texts. The new one too may be from PVE, because a revert brings it back."""
     return [
         replace(change, old=change.old and HIDDEN_NOTES, new=change.new and HIDDEN_NOTES)
-        if change.field == NOTES
+        if change.field in fields
         else change
         for change in changes
     ]
@@ -65,13 +62,17 @@ def _without_notes(changes: Iterable[Change]) -> list[Change]:
 
 def of_guest(kind: GuestKind, changes: Iterable[Change]) -> Iterator[tuple[Change, Wording]]:
     """Yield each key that differs in a guest, with the change that it belongs to."""
-    for change in _without_notes(changes):
+    for change in _hidden(changes, {NOTES}):
         if " " in change.field or change.field == "source":  # No option of PVE.
             yield change, Wording(change.field, change.old, change.new)
         else:
             for key in wording.translate(kind, change.field, change.old, change.new):
-                is_private = change.field in _PRIVATE and key.old not in {"", NONE}
-                yield change, replace(key, old=HIDDEN_NOTES) if is_private else key
+                yield change, _without_values(key) if change.field in PRIVATE else key
+
+
+def _without_values(key: Wording) -> Wording:
+    old, new = (value if value in {"", NONE} else HIDDEN_NOTES for value in (key.old, key.new))
+    return replace(key, old=old, new=new)
 
 
 def of_step(step: Step) -> list[tuple[Change, Wording]]:
@@ -124,8 +125,10 @@ def public_text(kind: GuestKind, changes: Iterable[Change]) -> str:
 def mismatches(kind: GuestKind, changes: Iterable[Change]) -> list[str]:
     """Return ``memory is 2GiB, should be 4GiB`` for each change that qlop does not make."""
     return [
-        f"{NOTES} differs from the manifest" if change.field == NOTES else one.mismatch
-        for change, one in of_guest(kind, changes)
+        f"{key.key} differs from the manifest"
+        if change.field == NOTES or key.old == key.new == HIDDEN_NOTES
+        else key.mismatch
+        for change, key in of_guest(kind, changes)
     ]
 
 
@@ -159,7 +162,7 @@ def full_reason(step: Step, *, hides: bool = True) -> str:
 def _sentence(rows: Iterable[tuple[Change, Wording]], *, hides: bool) -> str:
     texts = []
     for change, one in rows:
-        is_text = change.field in {NOTES, "comment"}
+        is_text = change.field in {NOTES, "comment", *PRIVATE}
         if is_text or (hides and wording.is_secret(change.field, change.old, change.new)):
             texts.append(f"{one.key} changed")
         else:

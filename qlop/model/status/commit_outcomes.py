@@ -7,7 +7,7 @@ from qlop.model.action.action import RebootGuest
 from qlop.model.action.action_id import approval_key, does
 from qlop.model.action.verb import Verb
 from qlop.model.guest.guest import Power
-from qlop.model.history.commits import CommitActive
+from qlop.model.history.commits import CommitActive, window_wait
 from qlop.model.history.folds.boot_keys import boots_after
 from qlop.model.history.records import JournalRecord
 from qlop.model.ids import GuestName
@@ -15,7 +15,7 @@ from qlop.model.outcomes.key_outcome import KeyOutcome, TakesEffect
 from qlop.model.status.key_progress import Waiting, outcomes_of
 from qlop.model.status.status import Status, SubjectStatus
 from qlop.model.subject import Subject, SubjectKind
-from qlop.model.verdict import Act, Held
+from qlop.model.verdict import Act, Held, Hold
 
 
 def outcomes_since(
@@ -45,7 +45,7 @@ def _waiting(status: Status) -> Waiting:
 
 
 def asking_for_others(active: CommitActive, status: Status) -> set[GuestName]:
-    """Return the guests that work, and only wait for answers that the commit has not asked for."""
+    """Return the guests that work, and only wait for answers or windows of other changes."""
     waiting = _waiting(status)
     outcomes = outcomes_of(active.changes or (), waiting)
     own = {key.guest for key in outcomes if key.outcome is TakesEffect.WAITS_FOR_PERSON}
@@ -54,12 +54,16 @@ def asking_for_others(active: CommitActive, status: Status) -> set[GuestName]:
             is_from_pve = request.is_by_hand or request == waiting.own_reboots.get(guest)
             if not is_from_pve and approval_key(request.action) not in (active.earlier or ()):
                 own.add(guest)
-    return {
-        guest.name
-        for guest in status.subjects
-        if isinstance(guest.verdict, Held) and guest.verdict.repeats_request
-        if guest.name in waiting.requests and guest.name not in own and not guest.awaits_health
-    }
+    names = set()
+    for subject in status.subjects:
+        held = subject.verdict
+        if not isinstance(held, Held) or subject.name in own or subject.awaits_health:
+            continue
+        is_earlier = window_wait(subject.name) in (active.earlier or ())
+        awaits_window = held.reason is Hold.WINDOW and is_earlier
+        if awaits_window or (held.repeats_request and subject.name in waiting.requests):
+            names.add(subject.name)
+    return names
 
 
 def awaiting_boot(status: Status) -> list[KeyOutcome]:

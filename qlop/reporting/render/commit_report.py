@@ -161,12 +161,11 @@ def report(
     if asked is not None:
         active = active.until(asked)
         # A revert in the same push leaves no trace in the services of the whole.
-        edited = {
-            *active.services,
-            *(name for edit in active.edits or () for name in edit.services),
-        }
+        edited = {*active.services, *asked.services}
     caused, left, done_at = _caused(active, later, is_part=asked is not None)
     replaced = tuple(sorted(edited - {*left.services, *(left.finished or ())}))
+    if asked is None and active.earlier is None:
+        replaced = ()  # Records without it do not say which services were complete.
     if done_at is not None:
         left = left.after(CommitDone(at=done_at, commit=active.commit))
     applied = {
@@ -185,7 +184,7 @@ def report(
     subjects = status.subjects if status is not None else ()
     others = consequences.unfinished(left.consequences or (), status) if status is not None else []
     names = {other.name for other in others}
-    names |= {guest.name for guest in subjects if guest.service in left.awaited}
+    names |= {guest.name for guest in subjects if guest.service in left.unfinished}
     if status is not None:
         names -= asking_for_others(left, status)
     waiting = {guest.name: guest for guest in subjects if guest.name in names}
@@ -586,7 +585,10 @@ def _undo_text(found: CommitReport) -> str:
         return f"To undo this commit: `git revert -m 1 {found.commit.short_id}`"
     # After `git pull`, the first parent of a merge is the new side, so -m 1 would undo the old one.
     commits = f"{found.follows[:SHORT_ID_LENGTH]}..{found.commit.short_id}"
-    return f"To undo these changes: `git revert --no-merges {commits}`"
+    text = f"To undo these changes: `git revert --no-merges {commits}`"
+    if any(attempt.intended.verb is Verb.RESIZE for attempt in found.attempts):
+        text += " A disk can't shrink, so keep its new size in the manifest."
+    return text
 
 
 def _end(found: CommitReport) -> datetime:

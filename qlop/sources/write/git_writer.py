@@ -35,7 +35,9 @@ class GitWriter:
         self._settings, self._copy = settings, GitCopy(settings, directory)
         self.branches = OwnBranches(self._copy)
         self.undeleted: dict[str, str] = {}
-        """Why a needless branch is left. qlop does not ask the server again."""
+        """Why the server has refused to delete a branch. qlop does not ask it again."""
+        self.left_to_people: list[str] = []
+        """The needless branches that have a commit of a person."""
 
     async def write(self, editor: Editor) -> Written:
         """Return the commit with the edit or its branch, None if nothing had to change."""
@@ -73,13 +75,14 @@ class GitWriter:
             head = await self._fetch() if tips else ""
             self.undeleted = {name: why for name, why in self.undeleted.items() if name in tips}
             waiting = []
+            shared = []
             for name, tip in tips.items():
                 if (branch := await self.branches.read(name, tip, head)) is None:
                     continue
                 if not (is_needless(branch.purpose) or await self._is_done(branch, head)):
                     waiting.append(branch)
                 elif branch.is_shared:
-                    self.undeleted[name] = "It has a commit of a person."
+                    shared.append(name)
                 elif name not in self.undeleted:
                     await self._delete(branch)
             for known in self.branches.known:
@@ -88,6 +91,7 @@ class GitWriter:
                 if is_rejected and not is_needless(known.purpose):
                     waiting.append(replace(known, is_deleted=True, link=""))
             self.branches.remember(waiting)
+            self.left_to_people = shared
 
     async def _is_done(self, branch: OwnBranch, head: str) -> bool:
         """Return whether a branch is merged. A question keeps its branch until the question ends."""

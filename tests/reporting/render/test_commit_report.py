@@ -134,8 +134,9 @@ def test_replaced_commit_is_not_reported_as_complete() -> None:
 def test_replaced_service_counts_unless_it_was_complete(finished) -> None:
     part = CommitDone(at=at(1), commit=FIRST, subjects=(), services=finished)
     end = CommitDone(at=at(3), commit=FIRST)
+    first = replace(active(0, FIRST, SIMRS, DB), earlier=())
 
-    found = of(active(0, FIRST, SIMRS, DB), part, active(2, SECOND, DB), end)
+    found = of(first, part, active(2, SECOND, DB), end)
 
     assert found.is_complete is bool(finished)
     assert ("have replaced the change of db" in report_markdown(found)) is not found.is_complete
@@ -147,6 +148,12 @@ def test_actions_of_a_finished_service_count_only_while_consequences_are_left(ca
     part = CommitDone(at=at(1), commit=FIRST, subjects=(), services=(SIMRS,))
 
     assert bool(of(begun, part, REBOOT, done(REBOOT, 0.5)).attempts) is bool(caused)
+
+
+def test_commit_that_an_older_release_has_completed_stays_complete() -> None:
+    end = CommitDone(at=at(3), commit=FIRST)
+
+    assert of(active(0, FIRST, SIMRS, DB), active(2, SECOND, DB), end).is_complete
 
 
 def pushed(first: tuple[ServiceName, ...], *services: ServiceName) -> CommitActive:

@@ -152,7 +152,7 @@ def _new_plan(
 
     from qlop.cli import read_cluster
     from qlop.cli.applying import plan_file
-    from qlop.model.reading import Absent
+    from qlop.model.reading import Absent, Unknown
     from qlop.reporting.render.preview import preview_document, preview_lines
 
     settings = own.with_directory(directory)
@@ -165,4 +165,7 @@ def _new_plan(
     result, preview = read_cluster.read_preview(own, directory, tree, base)
     if out is not None and result.plan is not None:
         plan_file.write(out, result.plan, preview.later, now=result.status.at)
-    return DaemonReply(document=preview_document(preview), lines=tuple(preview_lines(preview)))
+    document = preview_document(preview)
+    if own.git is not None and isinstance(base, Unknown):
+        document["is_compared"] = True  # A failed read of the repository must not pass a removal.
+    return DaemonReply(document=document, lines=tuple(preview_lines(preview)))

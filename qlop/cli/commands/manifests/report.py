@@ -153,7 +153,7 @@ def _end_if_refused(commit: str, daemon: Daemon) -> None:
         if not isinstance(daemon, Path):  # Beside the daemon, the fetch has shown the errors.
             terminal.show_on_stderr(reply.lines)
         message = f"Commit {commit} is refused, and was never in force."
-        raise CommandError(message, "correct its errors, and push again")
+        raise CommandError(message, "correct the errors that `qlop status` shows, and push again")
 
 
 def _id_of(name: str, daemon: Daemon) -> str:

@@ -10,12 +10,13 @@ from dataclasses import replace
 from qlop.cycle.planner import planner
 from qlop.model.action.action_id import approval_key
 from qlop.model.desired.state import Desired
-from qlop.model.history.commits import CommitActive, Consequence
+from qlop.model.history.commits import CommitActive, Consequence, owners_of, window_wait
+from qlop.model.history.records import History
 from qlop.model.ids import ActionId, ServiceName
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
 from qlop.model.status.consequences import UNHEALTHY, work_left
 from qlop.model.status.status import Status
-from qlop.model.verdict import Act, Held, Verdict
+from qlop.model.verdict import Act, Held, Hold, Verdict
 
 
 def plan_with(inputs: PlanInput, before: Desired) -> Plan:
@@ -23,14 +24,26 @@ def plan_with(inputs: PlanInput, before: Desired) -> Plan:
     return planner.what_if(replace(_when_idle(inputs), desired=before))
 
 
-def earlier_requests(old: Plan, active: CommitActive) -> tuple[ActionId, ...]:
-    """Return the older requests of the edited guests, unless a key of the commit may wait for them."""
+def earlier_requests(old: Plan, active: CommitActive, history: History) -> tuple[ActionId, ...]:
+    """Return what the edited guests have waited for already: approvals and windows.
+
+    It is the commit's own if one of its keys may wait for it, or if the commit replaces another.
+    """
     lacking = {guest for key in active.changes or () if key.is_open for guest in key.guests}
+    services = {*active.services}
+    for incomplete in history.incomplete_commits.values():
+        services -= incomplete.unfinished - {
+            *incomplete.after(replace(active, earlier=())).awaited
+        }
+    waits = []
+    for request in old.awaiting_approval:
+        if isinstance(request, PlannedAction):
+            waits.append((request.action.subject, approval_key(request.action)))
+    for guest, entry in old.verdicts.items():
+        if isinstance(entry.verdict, Held) and entry.verdict.reason is Hold.WINDOW:
+            waits.append((guest, window_wait(guest)))
     return tuple(
-        approval_key(request.action)
-        for request in old.awaiting_approval
-        if isinstance(request, PlannedAction)
-        if request.service in active.services and request.action.subject not in lacking
+        wait for guest, wait in waits if guest not in lacking and services & {*owners_of(guest)}
     )
 
 

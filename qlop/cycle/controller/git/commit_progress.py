@@ -75,7 +75,7 @@ def with_changes(
         with contained(_CONSEQUENCES):
             old = caused_work.plan_with(inputs, before)
             caused = tuple(caused_work.consequences(inputs, old, status, active.services))
-            earlier = caused_work.earlier_requests(old, active)
+            earlier = caused_work.earlier_requests(old, active, inputs.history)
             active = replace(active, consequences=caused or None, earlier=earlier)
     return active
 
@@ -107,7 +107,7 @@ def is_complete(active: CommitActive, status: Status) -> bool:
 
 def _unsettled(active: CommitActive, status: Status) -> set[ServiceName]:
     """Return the services with guests for which the commit waits."""
-    awaited = {*active.awaited}
+    awaited = active.unfinished
     left = {
         guest.name
         for guest in status.subjects
@@ -115,7 +115,8 @@ def _unsettled(active: CommitActive, status: Status) -> set[ServiceName]:
     }
     left -= asking_for_others(active, status)
     left |= unbooted(active, status) | ungrown(active, status)
-    return {guest.service for guest in status.subjects if guest.name in left}
+    services = {guest.service for guest in status.subjects if guest.name in left}
+    return services - {*(active.finished or ())}
 
 
 def is_settled(subject: SubjectStatus) -> bool:

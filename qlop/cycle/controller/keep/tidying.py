@@ -40,7 +40,7 @@ class Tidying:
     async def run_if_due(self, inputs: PlanInput, plan: Plan) -> bool:
         """Compare the branches with the server. Return whether one of them has changed."""
         before = self.branches
-        has_branches = before or self.writer.undeleted
+        has_branches = before or self.writer.undeleted or self.writer.left_to_people
         if not has_branches and self._revision == inputs.desired.revision:
             return False
         if self._asked_at is not None and abs(inputs.now - self._asked_at) < EVERY:
@@ -66,6 +66,10 @@ class Tidying:
             message = f"The branch {name} is no longer needed, but qlop can't delete it."
             hint = f"Delete it on the git server, so that nobody merges it. {why}"
             findings.append(_warning(BRANCH_LEFT, name, message, hint))
+        for name in self.writer.left_to_people:
+            message = f"qlop no longer needs the branch {name}, but it has a commit of a person."
+            hint = "Save that commit if it is needed and not merged. Then delete the branch."
+            findings.append(_warning(BRANCH_LEFT, name, message, hint))
         return tuple(findings)
 
 
@@ -87,9 +91,10 @@ def is_needless(inputs: PlanInput, plan: Plan, purpose: Purpose) -> bool:
             live = live_guest(inputs, plan, name)
             if live is None:
                 return deleted_guest(inputs, plan, name) is not None
-            if purpose.kind is Kind.AROUND:
-                return inputs.observed.complete and not live.around
-            return all(change.state is not HandState.OPEN for change in live.changes)
+            if purpose.keeps_around and (live.around or not inputs.observed.complete):
+                return False
+            is_settled = all(change.state is not HandState.OPEN for change in live.changes)
+            return is_settled or purpose.kind is Kind.AROUND
         case _ as never:
             assert_never(never)
 

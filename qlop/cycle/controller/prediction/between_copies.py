@@ -12,14 +12,15 @@ _LOCKS: Final = frozenset({"backup", "snapshot", "snapshot-delete", "migrate"})
 
 
 def planned(result: CycleResult) -> CycleResult:
-    """Return the plan for the time after all backups, snapshots and migrations."""
+    """Return the plan for the time after backups, migrations, and tasks without a lock."""
     inputs = result.inputs
     if inputs is None or problem_of(result):
         return result
     observed, history = inputs.observed, inputs.history
+    busy = {task.vmid for task in observed.tasks if not task.exit_status}
     unlocked = {}
     for vmid, guest in observed.guests.items():
-        if guest.lock in _LOCKS:
+        if guest.lock in _LOCKS or (vmid in busy and not guest.lock):
             unlocked[vmid] = replace(guest, lock="")
     if not unlocked:
         return result

@@ -134,15 +134,18 @@ def _is_earlier(verdict: SubjectVerdict, old: Held | None, edited: set[str]) -> 
 
 
 def _unchecked(plan: Plan, edited: set[str]) -> Iterator[Finding]:
-    """Yield a warning for the edited guests on offline nodes. Their plan compares nothing."""
+    """Yield a warning for the edited guests whose plan compares nothing now."""
+    hiding = {Hold.NODE_OFFLINE, Hold.IN_FLIGHT, Hold.TASK_RUNNING, Hold.LOCKED}
     names = []
     for name, entry in plan.verdicts.items():
         held = held_in(entry.verdict)
-        if name in edited and held is not None and held.reason is Hold.NODE_OFFLINE:
+        if name in edited and held is not None and held.reason in hiding:
             names.append(name)
     if names:
-        text = f"The edits of {names_text(names)} are not checked, because a node is offline."
-        yield Finding.warning("edit-not-checked", text, hint="Plan them again when it is back.")
+        text = (
+            f"The edits of {names_text(names)} are not checked, because they are busy or offline."
+        )
+        yield Finding.warning("edit-not-checked", text, hint="Plan them again later.")
 
 
 def _kept_values(inputs: PlanInput) -> Iterator[Finding]:

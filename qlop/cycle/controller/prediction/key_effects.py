@@ -104,8 +104,9 @@ def _of_policy(change: KeyChange, inputs: PlanInput) -> Iterator[str]:
         saved = [own.name for own in services if own.backup]
         of_whom = f", also for the backups of {names_text(saved)}" if saved else ""
         yield f"Schedules without a zone of their own follow this zone{of_whom}."
-    has_mode = key == "policy.prune" and "mode:" in change.old + change.new
-    if has_mode or key == "policy.prune.mode":
+    values = filter(None, (change.old, change.new))
+    has_mode = any("mode:" in value or not value.startswith("{") for value in values)
+    if (key == "policy.prune" and has_mode) or key == "policy.prune.mode":
         yield f"{PRUNE_FATES[policy.prune.mode]}, unless their service has its own rule."
 
 

@@ -17,6 +17,7 @@ from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.health import Condition, Health
 from qlop.model.history.commits import CommitActive, CommitDone
 from qlop.model.history.folds.fold import fold
+from qlop.model.history.records import History
 from qlop.model.ids import GuestName, ServiceName
 from qlop.model.outcomes.changed_key import GUEST, ChangedKey
 from qlop.model.status.status import SubjectStatus
@@ -195,6 +196,6 @@ def test_earlier_request_counts_if_a_key_of_the_commit_may_wait_for_it() -> None
     guest = replace(READY, verdict=ASKS)
     status = replace(worlds.STATUS, subjects=(guest,), awaiting_approval=(REBOOT,))
 
-    assert earlier_requests(old, with_keys(ACTIVE, "onBoot")) == KNOWN
-    assert earlier_requests(old, lacking) == ()
+    assert earlier_requests(old, with_keys(ACTIVE, "onBoot"), History()) == KNOWN
+    assert earlier_requests(old, lacking, History()) == ()
     assert not is_complete(lacking, status)
