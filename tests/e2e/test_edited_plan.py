@@ -70,4 +70,7 @@ def test_edits_in_a_copy_and_in_the_directory_of_the_daemon(tmp_path: Path) -> N
                 assert plan(site, copy, by_daemon=True) == alone[name]
             for name, services in reversed(EDITS.items()):
                 put_in_force(site, daemon, services)
-                assert plan(site, site.desired, by_daemon=True) == alone[name]
+                code, shown = alone[name]
+                if name == "removal":
+                    code = 0  # It has no action, and is no changed key once it is in force.
+                assert plan(site, site.desired, by_daemon=True) == (code, shown)
