@@ -83,4 +83,4 @@ def test_strict_plan_fails_a_shrinking_disk_but_no_good_change(site, tmp_path, d
         return [run.returncode for run in runs]
 
     assert codes(memory="3GiB") == [2, 2]
-    assert codes(disks="[{slot: scsi0, storage: nas, format: qcow2, size: 512MiB}]") == [0, 3]
+    assert codes(disks="[{slot: scsi0, storage: nas, format: qcow2, size: 512MiB}]") == [2, 3]

@@ -330,7 +330,12 @@ def test_further_edit_leaves_a_kept_job_in_the_branch(tmp_path, edited_first):
         assert ("03:00" in proposed, "onBoot: false" in proposed) == (True, True)
 
         edit(site, onboot="1", delete="tags")
-        assert "03:00" in server(site, "show", f"{BRANCH}:erp-app.yaml")
+        assert "Run `qlop keep erp-app` again" in shown(site, "qlop status --all")
+        site.type("qlop keep erp-app")
+        site.sleep_through(120)
+        proposed = server(site, "show", f"{BRANCH}:erp-app.yaml")
+        assert ("03:00" in proposed, "onBoot: false" in proposed) == (True, False)
+        assert "no longer has" not in shown(site, "qlop status --all")
 
 
 def test_needless_branch_with_a_commit_of_a_person_is_named_until_it_is_gone(tmp_path):

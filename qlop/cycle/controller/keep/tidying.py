@@ -1,6 +1,6 @@
 """Follow qlop's own branches: report those that wait, and delete those that are no longer needed."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from functools import partial
 from typing import assert_never
@@ -31,6 +31,8 @@ class Tidying:
     _revision: Revision | None = None
     """The manifests that were in force when the server last answered."""
     _asked_at: datetime | None = None
+    _partly_undone: tuple[OwnBranch, ...] = ()
+    """The branches that stay only for a kept job or move."""
 
     @property
     def branches(self) -> tuple[OwnBranch, ...]:
@@ -52,6 +54,12 @@ class Tidying:
             log.warning("own branches not checked", reason=str(error))
         else:
             self._revision = inputs.desired.revision
+        mixed = (branch for branch in self.branches if branch.purpose.has_around)
+        self._partly_undone = tuple(
+            branch
+            for branch in mixed
+            if is_needless(inputs, plan, replace(branch.purpose, has_around=False))
+        )
         return self.branches != before
 
     def findings(self) -> tuple[Finding, ...]:
@@ -62,6 +70,10 @@ class Tidying:
                 message = f"An edit of the manifests waits in the branch {branch.name}."
                 hint = f"{branch.next_step} To drop the edit, delete the branch."
                 findings.append(_warning(BRANCH_WAITS, branch.name, message, hint))
+        for branch in self._partly_undone:
+            message = f"The branch {branch.name} has a change that the guest no longer has."
+            hint = f"Run `qlop keep {branch.purpose.subject}` again before you merge it."
+            findings.append(_warning(BRANCH_WAITS, branch.name, message, hint))
         for name, why in self.writer.undeleted.items():
             message = f"The branch {name} is no longer needed, but qlop can't delete it."
             hint = f"Delete it on the git server, so that nobody merges it. {why}"
