@@ -209,3 +209,10 @@ def test_discover_finds_the_neighbour_with_the_same_address(tmp_path):
             site.type("qlop discover erp-app --dry-run --yes")
 
         assert sum(route.endswith("network-get-interfaces") for route in routes) == 3
+
+
+def test_slow_list_of_backups_is_not_taken_for_an_empty_one(tmp_path):
+    with adopted(tmp_path, "erp-app") as site:
+        site.do("fault slow route=*/content times=all seconds=7")
+
+        assert "vzdump-qemu-104" in site.type("qlop backups erp-app")

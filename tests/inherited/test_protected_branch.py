@@ -378,3 +378,19 @@ def test_squashed_checks_are_merged_although_their_file_has_changed(tmp_path):
         merge(site, MERGES["squash"].replace(BRANCH, branch))
 
         assert (branches(site), "not in force yet" in shown(site)) == ([], False)
+
+
+def test_adoption_of_a_guest_that_has_changed_since_the_dialog_writes_nothing(tmp_path):
+    with protected(tmp_path) as site:
+        site.as_root("qm create 150 --name crm --memory 1024")
+        ownership = site.daemon.ownership
+        seen = site.awaited(ownership.adopt(150, None)).version
+        site.as_root("qm set 150 --memory 2048")
+
+        done = site.awaited(ownership.adopt(150, Consent(by="ani", seen=seen)))
+
+        assert (done.is_ordered, bool(done.edit.patch.problem), branches(site)) == (
+            False,
+            True,
+            [],
+        )
