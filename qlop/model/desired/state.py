@@ -484,7 +484,9 @@ class Desired:
     templates: Mapping[str, DesiredTemplate] = field(default_factory=dict)
     images: frozenset[str] = frozenset()
     """The volume ids of the files that qlop fetches and keeps."""
-    documents: Mapping[tuple[str, str], str] = field(default_factory=dict, repr=False)
+    documents: Mapping[tuple[str, str], str] = field(
+        default_factory=dict, compare=False, repr=False
+    )
     """Like ``DesiredService.written``, for each other document by its kind and name."""
     files: Mapping[str, bytes] = field(default_factory=dict, repr=False)
     """The digest of each file for guests and of each encrypted secret, by path."""

@@ -268,9 +268,9 @@ def test_long_message_is_whole_and_a_huge_one_loses_its_end() -> None:
 
 
 def test_long_values_show_where_they_differ() -> None:
-    same = "-device virtio-serial -chardev socket,path=/run/a.sock,server=on,wait=off"
+    same = "local:snippets/a-script-with-a-name-that-is-much-too-long-for-the-row-of-a-plan"
     change = replace(
-        worlds.REBOOT.changes[0], field="args", old=f"{same},tag=20", new=f"{same},tag=30"
+        worlds.REBOOT.changes[0], field="hookscript", old=f"{same},tag=20", new=f"{same},tag=30"
     )
 
     rows = change_text.of_step(replace(worlds.REBOOT, changes=(change,)))

@@ -10,7 +10,7 @@ from qlop.cycle.safety.audit import audit
 from qlop.model.guest.guest import Power
 from qlop.model.observed.address_report import AddressReport, CardAddress
 from qlop.model.observed.usage import Usage
-from qlop.model.plan.preview import refused
+from qlop.model.plan.preview import Preview, refused
 from qlop.model.verdict import Hold
 from tests import builders as b
 from tests.cycle.planner import planning
@@ -99,5 +99,5 @@ def test_commit_that_cures_a_conflict_is_not_refused():
     assert [one.action.set for one in found.awaiting_approval] == [
         {"ipconfig0": "ip=10.0.20.12/24"}
     ]
-    assert refused(found) == []
+    assert refused(Preview(plan=found, is_seen_whole=True)) == []
     assert not audit(source, found)
