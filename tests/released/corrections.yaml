@@ -367,3 +367,74 @@
     commits that came into force together, each is judged without the later ones.
   step: >-
     Expect the exit code 3 for a partly replaced commit. In JSON, it has `is_replaced`.
+
+# Pull requests, the inventory and orders
+
+- gain: >-
+    Your branch can stay protected against qlop too.
+  step: >-
+    If qlop's key may push to the protected branch, take that right away. Let it push and delete the branches `qlop/*`. `qlop adopt` exits
+    with 3 while its manifest waits for a merge.
+
+- gain: >-
+    In a clone, `qlop validate` and `qlop plan .` refuse the files that the daemon would refuse, such as a submodule. They leave out files
+    that git ignores, with a warning.
+  step: >-
+    If your daemon reads a directory with a submodule or an absolute symlink, and you validate on another machine, set `QLOP_DESIRED_STATE`
+    there.
+
+- gain: >-
+    A commit has the limits of a directory: 32 levels of folders, and 200,000 files of any kind.
+  step: >-
+    In a larger repository, set `git.path`.
+
+- gain: >-
+    qlop follows a shallow repository, and no longer stays at an old commit in silence.
+  step: >-
+    If your server has a shallow repository, run `qlop plan .` in a clone before the upgrade, because the newest commit then takes effect.
+
+- gain: >-
+    Each host of `qlop guests --ansible` leads to the guest that it names. It has its name in PVE, and an address that only this guest has
+    now. Guests on the test network are left out.
+  step: >-
+    If a manifest has another name than its guest in PVE, rename its file in `host_vars/`, and correct `--limit`. `qlop_name` still has the
+    name of the manifest.
+
+- gain: >-
+    `qlop plan --revision`, `report`, `status` and `guests` work [on any runner](docs/recipes.md#a-pipeline), with a token that can only
+    read.
+  step: >-
+    Move your pipeline to an ordinary runner, and take the old runner's user out of the group `qlop-admin`.
+
+- gain: >-
+    `qlop report` also waits for the work that a commit causes in other guests, and for its firewall rules, routes and jobs. It does not
+    wait for their earlier or unrelated work.
+  step: >-
+    Nothing. A pipeline may now wait for an approval of a guest that the commit has not edited.
+
+- gain: >-
+    `placement.apartFrom` moves the guest with less impact: a stopped one, then a VM, then a container. A guest that can't move stays.
+  step: >-
+    Look at `qlop plan` before the upgrade if two such guests share a node now: the other one may move, and a live move needs no approval.
+
+- gain: >-
+    The order of a snapshot ends when qlop sees that the snapshot is gone. After years of nightly snapshots, `qlop revoke` and `qlop
+    snapshot` no longer time out. `qlop history` keeps all orders.
+  step: >-
+    Nothing. With thousands of old orders, the first start takes some seconds longer.
+
+- gain: >-
+    A command that waits for many guests, such as `qlop backup --tag`, asks the daemon for all of them with one request.
+  step: >-
+    A command that was waiting during the upgrade stops waiting. Its orders stay.
+
+- gain: >-
+    Plans and reading tokens no longer get the values of `args`, `entrypoint`, `env` and `lxc`, which may have passwords.
+  step: >-
+    Read them in PVE and in the manifest.
+
+- gain: >-
+    A restart, reset, backup, restore or `qlop recreate` that has failed or expired stays under NEEDS YOU for up to seven days, and is sent.
+    A failed reset no longer blocks the next one.
+  step: >-
+    End an item with the `qlop revoke ID` that it shows. After the upgrade, failures of the last seven days appear once.

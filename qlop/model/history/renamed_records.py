@@ -123,6 +123,7 @@ def _guest(guest: KnownGuest, rename: Rename) -> KnownGuest:
 def _commit(record: CommitActive, rename: Rename) -> CommitActive:
     services = tuple(dict.fromkeys(new_service(rename, one) for one in record.services))
     unblocked = record.unblocked and tuple(new_service(rename, one) for one in record.unblocked)
+    finished = record.finished and tuple(new_service(rename, name) for name in record.finished)
     consequences = record.consequences and tuple(
         replace(consequence, subject=new_guest(rename, consequence.subject))
         for consequence in record.consequences
@@ -139,6 +140,7 @@ def _commit(record: CommitActive, rename: Rename) -> CommitActive:
         record,
         services=services,
         unblocked=unblocked,
+        finished=finished,
         changes=changes,
         consequences=consequences,
         edits=edits,
