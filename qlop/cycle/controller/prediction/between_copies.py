@@ -16,7 +16,8 @@ def planned(result: CycleResult) -> CycleResult:
     inputs = result.inputs
     if inputs is None or problem_of(result):
         return result
-    observed, history = inputs.observed, inputs.history
+    observed = inputs.observed
+    history = inputs.history
     busy = {task.vmid for task in observed.tasks if not task.exit_status}
     unlocked = {}
     for vmid, guest in observed.guests.items():
