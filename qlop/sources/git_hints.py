@@ -18,7 +18,7 @@ _HINTS: Final = {
     "Could not resolve host": "Check the name in git.url, and the DNS server",
     "not found": "Check git.url, and whether the token or key may read the repository",
     "does not appear to be a git repository": "Check git.url, and whether qlop may read it",
-    "couldn't find remote ref": "Check the name of the branch or tag, or restore it on the server",
+    "couldn't find remote ref": "Check --revision, git.branch or git.tag, or restore it on the server",
 }
 _REDIRECT: Final = re.compile(r"returned error: 30[12378]")
 

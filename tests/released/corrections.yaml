@@ -429,7 +429,7 @@
     A command that was waiting during the upgrade stops waiting. Its orders stay.
 
 - gain: >-
-    Plans and reading tokens no longer get the values of `args`, `entrypoint`, `env` and `lxc`, which may have passwords.
+    Plans and reading tokens no longer get the values of `args`, `entrypoint` and `lxc`, which may have passwords.
   step: >-
     Read them in PVE and in the manifest.
 

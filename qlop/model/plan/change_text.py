@@ -27,8 +27,8 @@ WITH_REBOOT = "will take effect with a reboot"
 Step = ProposedAction | PlannedObject
 
 HIDDEN_NOTES = "(not shown)"
-PRIVATE = options_where(lambda rule: rule.shown is Shown.NEVER)
-"""The present values of these options may have a password that is not in git."""
+PRIVATE = options_where(lambda rule: rule.shown is Shown.NEVER) - {"env", "cipassword"}
+"""These command lines may have a password that is not in git. The other two hide their own."""
 _OWN_FIELDS = frozenset({"owner mark", "smbios1"})
 """qlop recognizes its guests by these fields. They tell people nothing."""
 _OBJECT_KEYS: Mapping[SubjectKind, Mapping[str, str]] = {
