@@ -73,6 +73,11 @@ def change_in_the_gui_becomes_a_request(team: Team) -> None:
     def status() -> str:
         return "".join(team.site.qlop("status").stdout.split())
 
+    def state() -> object:
+        """Return the guest without its notes, in which qlop records the keys of the manifest."""
+        guest = team.guest(ERP)
+        return {**guest.config, "description": ""}, {**guest.pending}, id(guest.run)
+
     main = team.forge.branches()["main"]
     node = team.guest(ERP).node
     team.site.do(f"root {node} qm set {ERP} --onboot 0")
@@ -88,7 +93,7 @@ def change_in_the_gui_becomes_a_request(team: Team) -> None:
 
     has_passed, text = team.check(branches[OWN_BRANCH])
     assert (has_passed, "finance" in text) == (True, True), text
-    changes = team.site.cluster.routes()
+    before = state()
     is_complete, text = team.job("report", team.forge.merge(number, "squash"))
 
     assert is_complete, text
@@ -96,5 +101,5 @@ def change_in_the_gui_becomes_a_request(team: Team) -> None:
     wait_until(lambda: OWN_BRANCH not in team.forge.branches())
     config = team.guest(ERP).config
     assert (config["onboot"], "finance" in config["tags"]) == ("0", True)
-    assert team.site.cluster.routes() == changes
+    assert state() == before
     assert team.forge.tokens[ROBOT] not in status()
