@@ -36,9 +36,13 @@ ELSEWHERE = {
         "tests/guides/test_recipes.py",
         "test_keys_are_given_and_removed_and_nothing_is_skipped",
     ),
-    "recipes.md#a-pipeline": (
+    "recipes.md#gitlab": (
         "tests/guides/test_recipes.py",
-        "test_pipeline_passes_a_change_and_fails_an_error_or_a_refusal",
+        "test_pipeline_checks_a_request_and_waits_for_its_merge",
+    ),
+    "recipes.md#actions-of-github-and-gitea": (
+        "tests/guides/test_recipes.py",
+        "test_pipeline_checks_a_request_and_waits_for_its_merge",
     ),
 }
 """Files of other programs, and examples with a test of their own, each with that test."""
