@@ -35,6 +35,8 @@ KEPT_GUEST = re.compile(
     r"Has no effect:\n  ! db: guest\..*\n.*\n\n| But in 1 guest a change has no effect\."
 )
 """Only the manifests in force show that this edit has removed the guest."""
+KEYS = re.compile(r"Changed keys:\n(.+\n)+\n| The manifests have 1 change\.")
+"""Manifests that are in force have no changed key."""
 
 
 def plan(site: Site, directory: Path, *, by_daemon: bool) -> tuple[int, str]:
@@ -73,4 +75,4 @@ def test_edits_in_a_copy_and_in_the_directory_of_the_daemon(tmp_path: Path) -> N
                 code, shown = alone[name]
                 if name == "removal":
                     code = 0  # It has no action, and is no changed key once it is in force.
-                assert plan(site, site.desired, by_daemon=True) == (code, shown)
+                assert plan(site, site.desired, by_daemon=True) == (code, KEYS.sub("", shown))
