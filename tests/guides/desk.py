@@ -35,6 +35,7 @@ from qlop.cli import main, options, output
 from qlop.cycle.controller.keep import process
 from qlop.cycle.controller.manifests import cached
 from qlop.cycle.controller.manifests.reader_process import ManifestProcess
+from qlop.daemon import signals
 from qlop.daemon.main import Daemon
 from qlop.daemon.web import journal_threads, local_socket
 from qlop.daemon.wiring import manifest_sources
@@ -133,7 +134,7 @@ class Desk(Machine):
             subprocess.run(line, shell=True, check=True, env=os.environ | dates)
             shown = ""
         if self._daemon and self.has_webhook and "git push" in line:
-            self._daemon.fetch()  # as after a webhook
+            self._daemon.control.fetch()  # as after a webhook
         self.wait(TYPING_S)
         return shown
 
@@ -216,14 +217,14 @@ class Desk(Machine):
         try:
             yield
         finally:
-            self._loop.call_soon(self._daemon._stop)  # noqa: SLF001 - as SIGTERM does
+            self._loop.call_soon(signals.stop, self._daemon.shared)
             self._beside(running)
 
     def _furnish(self, patch: pytest.MonkeyPatch) -> None:
         for owner, name in _REAL_WORK:
             patch.setattr(owner, name, _without_time(getattr(owner, name)))
         patch.setattr(asyncio.events, "new_event_loop", lambda: _PatientLoop(self, self._idle))
-        patch.setattr(Daemon, "_handle_signals", lambda _: None)
+        patch.setattr(signals, "handle", lambda _: None)
         # Each read needs a thread. A test that writes a secret calls `read_secrets`.
         patch.setattr(rotation, "READ_EVERY_S", 3600.0)
         # The seed of the run decides when the cycles begin, so that a failure can be repeated.

@@ -13,6 +13,7 @@ from pvesim.accidents import commands
 from pvesim.cluster import Cluster
 from qlop.cli import options
 from qlop.cycle.controller.keep import process
+from qlop.daemon import signals
 from qlop.daemon.main import Daemon
 from qlop.reporting.notify.destination import Destination
 from qlop.reporting.notify.message import Message
@@ -50,7 +51,7 @@ class Office(Desk):
 
     def stop_daemon(self) -> None:
         if self._daemon is not None:
-            self._loop.call_soon(self._daemon._stop)  # noqa: SLF001 - as SIGTERM does
+            self._loop.call_soon(signals.stop, self._daemon.shared)
             self._beside(self._running)
             self._daemon = None
 

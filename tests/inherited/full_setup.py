@@ -108,8 +108,8 @@ class Pair:
 
     async def send(self, update) -> Receipt:
         for daemon in filter(None, (self._standby[0], self.site.daemon)):
-            standby = daemon._standby._standby  # noqa: SLF001 - in place of its port
-            is_peer = daemon._settings.api.token_id == update.tokens[1]  # noqa: SLF001
+            standby = daemon.shared.standby._standby  # noqa: SLF001 - in place of its port
+            is_peer = daemon.shared.settings.api.token_id == update.tokens[1]
             if standby and is_peer and (update.batches or not self.is_cut):
                 return standby.receive(update)
         return Receipt(problem="it does not answer")

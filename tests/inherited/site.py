@@ -126,18 +126,18 @@ class InheritedSite(Office):
         return [task for task in tasks if task.id == vmid and pveum.CALLER in task.upid]
 
     def view(self) -> View:
-        return self._daemon.view()
+        return self._daemon.control.view()
 
     def give(self, orders: Sequence[Order]) -> None:
         """Give orders as the page does."""
-        self._beside(self._daemon.give(orders))
+        self._beside(self._daemon.control.give(orders))
 
     def awaited[Result](self, work: Awaitable[Result]) -> Result:
         """Return the result of a request of the page. The daemon runs meanwhile."""
         return self._beside(work)
 
     def ask_for_cycle(self) -> None:
-        self._daemon.trigger()
+        self._daemon.control.trigger()
 
     def told(self, text: str) -> list[str]:
         """Return the notifications that contain a text."""

@@ -42,7 +42,7 @@ def bug_in(name, rule=existing_guest.plan_guest):
 
 
 def failing(site):
-    found = site.daemon._bugs.bugs()  # noqa: SLF001
+    found = site.daemon.shared.bugs.bugs()
     return {part.name for bug in found for part in bug.failing if part.kind is PartKind.GUEST}
 
 

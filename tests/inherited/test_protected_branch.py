@@ -222,7 +222,7 @@ def test_adoption_and_removal_say_what_is_left(tmp_path):
     squash = MERGES["squash"].replace(BRANCH, branch)
     with protected(tmp_path) as site:
         site.as_root("qm create 150 --name crm --memory 1024")
-        ownership = site.daemon.ownership
+        ownership = site.daemon.control.ownership
         seen = site._beside(ownership.adopt(150, None)).version  # noqa: SLF001 - as the page does
         done = site._beside(ownership.adopt(150, Consent(by="ani", seen=seen)))  # noqa: SLF001
         assert (done.is_ordered, "qlop adopt 150" in done.edit.patch.next_step) == (False, True)
@@ -383,7 +383,7 @@ def test_squashed_checks_are_merged_although_their_file_has_changed(tmp_path):
 def test_adoption_of_a_guest_that_has_changed_since_the_dialog_writes_nothing(tmp_path):
     with protected(tmp_path) as site:
         site.as_root("qm create 150 --name crm --memory 1024")
-        ownership = site.daemon.ownership
+        ownership = site.daemon.control.ownership
         seen = site.awaited(ownership.adopt(150, None)).version
         site.as_root("qm set 150 --memory 2048")
 

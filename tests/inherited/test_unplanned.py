@@ -28,7 +28,7 @@ def site(tmp_path):
 
 
 def last_cycle(site):
-    return site.daemon._parts.cycle_runner.last  # noqa: SLF001
+    return site.daemon.shared.parts.cycle_runner.last
 
 
 def judged(status, inputs, plan):

@@ -16,7 +16,7 @@ from qlop.cycle.controller.cycle import CycleResult
 from qlop.cycle.controller.loop import Triggers
 from qlop.cycle.executor.executor import BUG
 from qlop.cycle.observer.health.checked_guest import CheckedGuest
-from qlop.daemon.main import STANDBY_POLL
+from qlop.daemon.leases import STANDBY_POLL
 from qlop.features.load_tests.run.runner import Measure
 from qlop.model.action.action_id import action_name
 from qlop.model.archives.retention import RetentionApproved

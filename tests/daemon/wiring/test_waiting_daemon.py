@@ -14,4 +14,4 @@ async def test_history_comes_from_the_journal_before_the_lease_is_taken(tmp_path
     with closing(SqliteJournal(settings.journal)) as journal:
         journal.append(b.intended())
 
-    assert [*Daemon(settings, act=True).view().records()] == [b.intended()]
+    assert [*Daemon(settings, act=True).control.view().records()] == [b.intended()]

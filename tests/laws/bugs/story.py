@@ -168,7 +168,7 @@ def prepared_site(root: Path) -> Iterator[InheritedSite]:
 
 
 def _bad_day(site: InheritedSite, result: Play) -> None:
-    site.daemon.fetch()
+    site.daemon.control.fetch()
     site.sleep_through(30)
     site.do("guest 104 crash-app")
     site.do("guest 114 crash", wait_s=150)

@@ -27,6 +27,10 @@ TO_READ = {
 }
 TO_RUN = {
     "qlop.daemon.main",
+    "qlop.daemon.control",
+    "qlop.daemon.leases",
+    "qlop.daemon.shared",
+    "qlop.daemon.signals",
     "qlop.cycle.controller.loop",
     "qlop.reporting.telemetry.clock",
     "qlop.model.bugs",

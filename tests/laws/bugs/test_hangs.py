@@ -86,7 +86,7 @@ def play(
             first(site)
             service.run_for(20)
             if site.daemon is not None:
-                site.daemon.fetch()
+                site.daemon.control.fetch()
             site.do("guest 114 crash")
             service.run_for(20)
             site.do(f"node {story.DEAD_NODE} down")
@@ -171,7 +171,7 @@ def test_error_at_the_start_is_told_once_and_so_is_a_later_dead_node(tmp_path):
 
 def test_dead_node_is_told_although_the_reader_of_manifests_dies(tmp_path):
     def kill_reader(site):
-        os.kill(site.daemon._manifests.pid, signal.SIGKILL)  # noqa: SLF001
+        os.kill(site.daemon.shared.manifests.pid, signal.SIGKILL)
 
     day = play(tmp_path, dying("qlop.cycle.controller.manifests.reader_worker"), first=kill_reader)
 

@@ -9,6 +9,7 @@ import pytest
 from pvesim.accidents import commands
 from pvesim.cluster_spec import ClusterSpec
 from qlop.cli import options
+from qlop.daemon import signals
 from qlop.daemon.main import Daemon
 from qlop.daemon.wiring import reading
 from qlop.model.status.view import View
@@ -36,7 +37,7 @@ class WatchDesk(Desk):
         try:
             yield
         finally:
-            self._loop.call_soon(self._daemon._stop)  # noqa: SLF001 - as SIGTERM does
+            self._loop.call_soon(signals.stop, self._daemon.shared)
             self._beside(running)
             self._daemon = before
 
@@ -53,7 +54,7 @@ class WatchDesk(Desk):
         self.wait(days * 86400)
 
     def view(self) -> View:
-        return self._daemon.view()
+        return self._daemon.control.view()
 
     def troubles(self) -> dict[str, str]:
         return {one.name: one.trouble.value for one in self.view().status.watched.guests}
