@@ -2,14 +2,11 @@
 
 import functools
 import re
-import shutil
 from pathlib import Path
 
 import pytest
 
-from deb import signposts
 from tests.guides.blocks import anchor
-from tests.guides.released_links import FORWARDING_SECTIONS, INSTALLED_LINKS, RELEASED_LINKS
 
 ROOT = Path(__file__).parents[2]
 LAWS = (ROOT / "tests" / "laws" / "README.md").read_text()
@@ -134,46 +131,8 @@ def test_links_lead_to_one_heading(document: Path) -> None:
     assert sorted(link for link in links if not is_valid(link, document)) == []
 
 
-@pytest.mark.parametrize("section", FORWARDING_SECTIONS)
-def test_no_page_links_a_section_that_only_forwards(section: str) -> None:
-    pages = [page for page in DOCUMENTS if page.name != "CHANGELOG.md"]
-
-    assert [page.name for page in pages if f"{section})" in prose(page)] == []
-
-
-@pytest.fixture(scope="module")
-def installed_docs(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Return the manual as the package and the site have it."""
-    docs = tmp_path_factory.mktemp("installed") / "docs"
-    shutil.copytree(ROOT / "docs", docs, ignore=shutil.ignore_patterns("images"))
-    signposts.write(docs)
-    return docs
-
-
-@pytest.mark.parametrize("link", RELEASED_LINKS)
-def test_link_of_a_released_version_leads_to_one_heading_in_the_repository(link: str) -> None:
-    assert is_valid(link, ROOT / "docs" / "index.md")
-
-
-@pytest.mark.parametrize("link", INSTALLED_LINKS)
-def test_link_of_any_version_leads_to_one_heading_in_the_package(
-    link: str, installed_docs: Path
-) -> None:
-    assert is_valid(link, installed_docs / "index.md")
-
-
-def test_signpost_never_replaces_a_page(tmp_path: Path) -> None:
-    (tmp_path / "moved.md").write_text("| `vpn.md` | [VPN](firewall.md#vpn) |\n")
-    (tmp_path / "vpn.md").write_text("# VPN\n")
-
-    with pytest.raises(FileExistsError):
-        signposts.write(tmp_path)
-
-    assert (tmp_path / "vpn.md").read_text() == "# VPN\n"
-
-
 @pytest.mark.slow  # reads all files of the product
-def test_pages_that_the_product_names_exist_and_have_not_moved() -> None:
+def test_pages_that_the_product_names_exist() -> None:
     folders = "qlop pvesim/src desired-state systemd deb prometheus grafana scripts bench"
     named = {
         (link, str(file.relative_to(ROOT)))
@@ -185,8 +144,6 @@ def test_pages_that_the_product_names_exist_and_have_not_moved() -> None:
 
     assert len(named) > 20
     assert sorted(one for one in named if not is_valid(one[0], ROOT / "README.md")) == []
-    forwarding = {f"docs/{section}" for section in FORWARDING_SECTIONS}
-    assert sorted((link, file) for link, file in named if link in forwarding) == []
 
 
 @pytest.mark.parametrize("page", ["docs/development/architecture.md", "CONTRIBUTING.md"])

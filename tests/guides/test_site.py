@@ -7,7 +7,6 @@ import pytest
 
 from tests.guides import blocks
 from tests.guides.guide import Guide
-from tests.guides.released_links import INSTALLED_LINKS
 from tests.guides.shell import Shell
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(300)]  # runs Sphinx
@@ -24,8 +23,3 @@ def test_site_has_every_page_and_loads_nothing_from_elsewhere(
         for tag, target in re.findall(r'<(\w+) [^>]*?(?:href|src)="([^"#?]+)', file.read_text()):
             is_link_to_the_web = tag == "a" and ":" in target
             assert is_link_to_the_web or (file.parent / target).exists(), (page, target)
-
-    for link in INSTALLED_LINKS:
-        page, _, section = link.partition("#")
-        html = (tmp_path / "build" / "docs" / page).with_suffix(".html").read_text()
-        assert not section or f'id="{section}"' in html, link

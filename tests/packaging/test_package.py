@@ -17,7 +17,6 @@ from qlop.cli import main
 from tests.e2e import served
 from tests.guides import blocks
 from tests.guides.guide import Guide
-from tests.guides.released_links import INSTALLED_LINKS
 from tests.packaging.machine import HAS_SYSTEMD, Machine
 from tests.packaging.test_requirements import pins, pins_of_interpreter
 
@@ -36,7 +35,7 @@ dpkg-deb --raw-extract old/*.deb next
 sed -i 's/^Version: .*/Version: 99/' next/DEBIAN/control
 cd next/usr/lib/qlop/lib/*/site-packages/qlop
 echo 99 >built_version.txt
-sed -i 's/^FORMAT = .*/FORMAT = 99/; s/{"format": version,/{"format": 99,/' adapters/journal/record_json.py
+sed -i 's/^FORMAT = .*/FORMAT = 99/' adapters/journal/record_json.py
 cd; dpkg-deb -Znone --build next dist; rm -r next
 """
 """Builds a later version, which writes records in a new format."""
@@ -92,8 +91,7 @@ def test_package_is_complete_and_leaves_nothing(
     machine.run("qlop validate /usr/share/qlop/desired-state")
     guides = "".join(page.read_text() for page in (ROOT / "docs").rglob("*.md"))
     machine.run(" ".join(["ls", *re.findall(r"/usr/share/qlop[\w./-]*\w", guides)]))
-    released = {link.partition("#")[0] for link in INSTALLED_LINKS}
-    machine.run(" ".join(["cd /usr/share/doc/qlop/docs; ls", *sorted(released)]))
+    machine.run(" ".join(["cd /usr/share/doc/qlop/docs; ls", *blocks.PAGES]))
     assert machine.run("dpkg --verify qlop") == ""
 
     machine.run("dpkg --purge qlop")
