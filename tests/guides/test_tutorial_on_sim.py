@@ -110,9 +110,8 @@ def test_tutorial_needs_no_cluster(guide: Guide, tmp_path: Path) -> None:
                 assert "To log in: ssh debian@" in run(guide.take("qlop apply"))
 
                 run(f"echo '{HTTP_CHECK}' >> \"$SIM/etc/qlop/desired-state/web.yaml\"")
-                run(
-                    guide.take("qlop setup --git") + guide.take("git clone") + guide.take("sed -i")
-                )
+                into_git = guide.take("qlop setup --git") + guide.take("git clone")
+                run(into_git.replace("/srv", '"$SIM"/srv') + guide.take("sed -i"))
                 assert "description  [no impact]" in run(guide.take("qlop plan"), code=2)
                 report = run(guide.take("qlop report"))
                 assert "not interrupted" in report

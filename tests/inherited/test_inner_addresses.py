@@ -109,6 +109,21 @@ def test_address_that_a_person_states_is_probed(tmp_path, config, keys):
         assert site.told(":8080")
 
 
+@pytest.mark.guide("addresses.md", "If qlop probes the wrong address")
+def test_checks_move_to_the_stated_address(tmp_path, guide):
+    spec = changed(apps("erp-app"), "erp-app", {"net1": SECOND})
+    with watched(tmp_path, spec=spec) as site:
+        site.type("qlop discover --yes")
+        site.do("guest 104 crash-app", wait_s=180)
+        assert site.told(f"{ERP}:8080: connection refused")
+        site.do("guest 104 recover", wait_s=180)
+
+        site.type(guide.take().strip(), "yes")
+        site.do("guest 104 crash-app", wait_s=180)
+
+        assert site.told("10.0.0.106:8080: connection refused")
+
+
 def test_staging_copy_does_not_stop_the_discovery_of_its_original(tmp_path):
     with adopted(tmp_path, spec=apps("erp-app")) as site:
         site.type("qlop new staging --copy-of erp-app --vlan 99")
