@@ -13,7 +13,7 @@ from qlop import __version__
 from qlop.adapters.system import paths
 from qlop.cli import main
 from qlop.cli.help import completion
-from qlop.cli.help.command_table import DAILY, GROUPS, OLD_COMMANDS
+from qlop.cli.help.command_table import DAILY, GROUPS
 from qlop.cli.help.command_text import Command, described
 
 _FILES = {
@@ -46,12 +46,10 @@ complete -o default -F _qlop qlop
 def write(share: Path) -> None:
     """Write all files below ``share``, which is installed as ``/usr/share``."""
     program: Any = get_command(main.application())
-    old = (described(f"qlop {name}", program.commands[name]) for name in OLD_COMMANDS)
     files = {"bash-completion/completions/qlop": _completion().encode()}
-    for top in (described("qlop", program), *old):
-        for command in top.with_subcommands():
-            page = "\n".join([*_man_page(command), ""]).encode()
-            files[f"man/man1/{_page_name(command)}.1.gz"] = gzip.compress(page, mtime=0)
+    for command in described("qlop", program).with_subcommands():
+        page = "\n".join([*_man_page(command), ""]).encode()
+        files[f"man/man1/{_page_name(command)}.1.gz"] = gzip.compress(page, mtime=0)
     for name, content in files.items():
         (share / name).parent.mkdir(parents=True, exist_ok=True)
         (share / name).write_bytes(content)

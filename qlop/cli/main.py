@@ -2,7 +2,6 @@
 
 import gc
 import importlib
-import inspect
 import sys
 from collections.abc import Collection, Sequence
 from itertools import takewhile
@@ -15,7 +14,7 @@ from qlop.cli import options, terminal
 from qlop.cli.find_zone import with_site_zone
 from qlop.cli.guest_bugs import GuestBugs
 from qlop.cli.help import overview, usual_words
-from qlop.cli.help.command_table import COMMANDS, GROUPS, OLD_COMMANDS, RECOVERY
+from qlop.cli.help.command_table import COMMANDS, GROUPS, RECOVERY
 from qlop.cli.help.command_text import PlainCommand, PlainGroup
 from qlop.cli.recovery.unread import with_failed_reads
 from qlop.cli.site_zone import SITE_ZONE
@@ -27,7 +26,7 @@ from qlop.version import full_version
 DEBUG = "--debug"
 
 
-def application(names: Collection[str] = (*COMMANDS, *OLD_COMMANDS)) -> typer.Typer:
+def application(names: Collection[str] = COMMANDS) -> typer.Typer:
     """Return the command line with the commands called ``names``."""
     app = typer.Typer(
         name="qlop",
@@ -38,21 +37,20 @@ def application(names: Collection[str] = (*COMMANDS, *OLD_COMMANDS)) -> typer.Ty
         context_settings={"help_option_names": ["--help", "-h"]},
     )
     for name in names:
-        path, successor = OLD_COMMANDS.get(name) or (COMMANDS[name][0], "")
+        path, _ = COMMANDS[name]
         module, _, function = path.rpartition(".")
         command = getattr(importlib.import_module(f"qlop.cli.commands.{module}"), function)
         if function == "application":  # It has subcommands.
             group = command()
             for inner in group.registered_commands:
                 inner.callback, inner.cls = with_site_zone(inner.callback), PlainCommand
-            app.add_typer(group, name=name, cls=PlainGroup, hidden=bool(successor))
+            app.add_typer(group, name=name, cls=PlainGroup)
         else:
             if name in RECOVERY:
                 command = with_failed_reads(command)
-            text = f"The old form of `{successor}`.\n\n{inspect.getdoc(command)}"
-            app.command(
-                name, cls=PlainCommand, help=text if successor else None, hidden=bool(successor)
-            )(with_site_zone(options.with_grouped_options(command)))
+            app.command(name, cls=PlainCommand)(
+                with_site_zone(options.with_grouped_options(command))
+            )
     app.callback()(_common_options)
     return app
 
@@ -102,7 +100,7 @@ def outcome(arguments: Sequence[str]) -> int:
 
 
 def _outcome(arguments: Sequence[str]) -> int:
-    command = [word for word in arguments if word in COMMANDS or word in OLD_COMMANDS][:1]
+    command = [word for word in arguments if word in COMMANDS][:1]
     if arguments and not arguments[0].startswith("-") and command != [arguments[0]]:
         terminal.show_error(f"No such command {arguments[0]!r}.", usual_words.advice(arguments[0]))
         return options.USAGE

@@ -55,9 +55,6 @@ from qlop.reporting.telemetry.clock import SystemIds
 if TYPE_CHECKING:
     from qlop.model.status.view import View
 
-Confirm = Annotated[str | None, typer.Option("--confirm", hidden=True)]
-"""The old form of ``--yes``: the text that the command asks for."""
-
 
 NOTICED_WITHIN = timedelta(seconds=30)
 """A status may lack an order that was given so shortly before it."""

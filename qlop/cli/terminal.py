@@ -112,10 +112,8 @@ def show_text(text: str) -> None:
 
 
 def tally(matching: int, wanted: int) -> str:
-    """Return the last line of ``apply`` and ``demo``. Scripts read its form without a terminal."""
-    if tty.is_terminal(sys.stdout):
-        return f"{matching}/{wanted} guests match their manifests"
-    return f"converged: {matching}/{wanted} guests"
+    """Return the last line of ``apply`` and ``demo``."""
+    return f"{matching}/{wanted} guests match their manifests"
 
 
 def show_error(message: str, remedy: str = "") -> None:

@@ -1,7 +1,4 @@
-"""Read and write the lines of the file of checks that name a database without a check.
-
-They are comments, because qlop 1.5 refuses a file with a key that it does not know.
-"""
+"""Read and write the comments in the file of checks that name a database without a check."""
 
 import re
 from collections.abc import Collection, Mapping

@@ -14,7 +14,7 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from qlop.model.desired.commit import BEHIND, QLOP_ADDRESS, Commit
+from qlop.model.desired.commit import BEHIND, Commit
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.messages.finding import Finding
 from qlop.model.messages.text import sentence
@@ -164,10 +164,9 @@ def commit_of(source: GitSource) -> Commit:
             message = f"The local copy of the repository can't be read: {error}."
         raise GitError(message, "qlop tries again every minute", code=NOT_FETCHED) from error
     commit = found.decode().strip()
-    form = "--format=%ce%x00%an%x00%at%x00%s"
+    form = "--format=%an%x00%at%x00%s"
     shown = _git(source, "show", "-s", "--no-show-signature", "--encoding=UTF-8", form, commit)
-    committer, _, shown = shown.partition(b"\0")
-    return replace(parse_commit(commit, shown), is_by_qlop=committer == QLOP_ADDRESS.encode())
+    return parse_commit(commit, shown)
 
 
 def parse_commit(commit: str, shown: bytes) -> Commit:

@@ -15,7 +15,7 @@ def test_every_option_with_a_time_says_that_it_is_in_the_zone_of_the_site() -> N
         if {"--at", "--until", "--since"} & {*option.opts} or option.metavar == "TIME"
     }
 
-    assert {"restore --at", "approve --at", "suspend --until"} <= options.keys()
+    assert {"restore --at", "approve --from", "suspend --until"} <= options.keys()
     assert [name for name, text in options.items() if arguments.HELP not in text] == [
         "restore-dump --at"
     ]

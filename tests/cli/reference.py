@@ -35,7 +35,7 @@ from qlop.adapters.settings.settings import SecretSettings, Settings
 from qlop.adapters.settings.values import Address
 from qlop.cli import main
 from qlop.cli.help import overview
-from qlop.cli.help.command_table import COMMANDS, GROUPS, OLD_COMMANDS
+from qlop.cli.help.command_table import COMMANDS, GROUPS
 from qlop.cli.help.command_text import Command, Parameter, described
 from qlop.cli.settings.setting_text import variable_of
 from qlop.cli.settings.settings_file import LEAF_PATHS
@@ -113,15 +113,6 @@ This page lists every command with its options. `qlop COMMAND --help` shows the 
 | 3 | A part of the work is not done, and the output says why. This code comes from `apply`, `plan --strict`, `report`, `import`, `adopt`, `claim`, `drain`, `maintain`, `revoke NODE`, `prepare`, and the other [commands that wait](#commands-that-wait). |
 | 64 | An option or argument is wrong. |
 | 130 | The command was interrupted. |
-
-These old forms still work. The help does not show them.
-
-| Old form | New form |
-| --- | --- |
-{old_commands}| `approve --at` | `approve --from` |
-| `plan -r` | `plan --revision` |
-| `--yes-replace`, `--yes-build-empty`, `--confirm TEXT` | `--yes` |
-| `observe` and `warn` in manifests | `report` |
 
 This page is generated: `scripts/reference`.
 
@@ -216,15 +207,9 @@ def all_commands() -> list[Command]:
 
 def commands_page() -> str:
     """Return the page of all commands, their arguments and options."""
-    old = "".join(
-        f"| `{'heal report' if name == 'heal' else name}` | `{new.removeprefix('qlop ')}` |\n"
-        for name, (_, new) in OLD_COMMANDS.items()
-    )
     commands = all_commands()[1:]
     common = common_options(commands)
-    head = _COMMANDS_HEAD.format(
-        overview=overview.overview_text(), old_commands=old, common_options=_table(common)
-    )
+    head = _COMMANDS_HEAD.format(overview=overview.overview_text(), common_options=_table(common))
     return head + "".join(_command_section(command, common) for command in commands)
 
 
@@ -261,9 +246,7 @@ def completion_words() -> str:
     ]
     rows += [("qlop", name, text) for name, (_, text) in COMMANDS.items()]
     rows += [("qlop", group, " ".join(commands)) for group, commands in GROUPS.items()]
-    root = get_command(main.application())
-    old = [described(f"qlop {name}", root.commands[name]) for name in OLD_COMMANDS]
-    for command in [*all_commands(), *(one for top in old for one in top.with_subcommands())]:
+    for command in all_commands():
         if command.name != "qlop":
             rows += [(command.name, one.word, _first(one.summary)) for one in command.subcommands]
         for one in command.parameters:

@@ -10,7 +10,7 @@ from typer.main import get_command
 
 from qlop.cli import main
 from qlop.cli.help import completion
-from qlop.cli.help.command_table import COMMANDS, GROUPS, OLD_COMMANDS
+from qlop.cli.help.command_table import COMMANDS, GROUPS
 from qlop.cli.help.command_text import help_text
 from tests.cli import reference
 
@@ -20,13 +20,12 @@ def shown(capsys, *arguments):
     return capsys.readouterr().out
 
 
-def test_overview_fits_on_a_screen_and_has_all_commands_but_the_old_ones(capsys):
+def test_overview_fits_on_a_screen_and_has_all_commands(capsys):
     text = shown(capsys, "--help")
 
     assert len(text.splitlines()) < 24
     assert max(map(len, text.splitlines())) < 80
     assert COMMANDS.keys() <= {*text.split()}
-    assert not OLD_COMMANDS.keys() & {*text.split()}
 
 
 def test_daily_jobs_have_the_commands_of_a_commit(capsys):
@@ -39,7 +38,7 @@ def test_daily_jobs_have_the_commands_of_a_commit(capsys):
 def test_group_describes_its_commands(capsys, group):
     text = shown(capsys, group)
 
-    assert group not in COMMANDS | OLD_COMMANDS
+    assert group not in COMMANDS
     assert text == shown(capsys, group, "--help")
     assert [row.split()[0] for row in text.splitlines()[2:]] == [*GROUPS[group]]
     assert max(map(len, text.splitlines())) < 80
@@ -53,21 +52,17 @@ def test_command_still_works_after_the_group_of_an_earlier_release(capsys):
     assert shown(capsys, "testing", "schema") == shown(capsys, "schema")
 
 
-@pytest.mark.parametrize(
-    ("typed", "meant"), [("stauts", "status"), ("Plan", "plan"), ("freez", "suspend --all")]
-)
+@pytest.mark.parametrize(("typed", "meant"), [("stauts", "status"), ("Plan", "plan")])
 def test_typing_error_gets_the_nearest_command(capsys, typed, meant):
     assert main.outcome([typed]) == 64
     assert f"Did you mean `qlop {meant}`?" in capsys.readouterr().err
 
 
-def test_help_of_a_command_is_plain_and_has_no_old_forms(capsys):
+def test_help_of_a_command_is_plain(capsys):
     text = shown(capsys, "restore", "--help")
 
     assert text.startswith("Usage: qlop restore [OPTIONS] [NAME]\n")
     assert "--yes, -y  " in text
-    assert "--yes-replace" not in text
-    assert "The old form of `qlop revoke freeze`" in shown(capsys, "thaw", "--help")
 
 
 def test_each_help_fits_the_width_and_describes_all_parameters():
@@ -103,7 +98,7 @@ def test_words_for_completion_are_up_to_date():
         ("network vpn new", "new-key new-peer"),
         ("restore web --s", "--storage --swap --skip --set"),
         ("restore --y", "--yes"),
-        ("freeze --f", "--for"),
+        ("suspend --fo", "--for"),
         ("restore-test web --measure b", "bad-change"),
         ("restore-test web --measure reboot --w", "--wait"),
         ("plan ", ""),

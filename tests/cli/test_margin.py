@@ -30,7 +30,6 @@ def test_only_a_terminal_gets_broken_lines(capsys, monkeypatch):
 
         assert screen.readline() == "The guest waits for an approval. Run\n"
         assert screen.readline() == "  `qlop approve web --for 2h` to allow the\n"
-        assert terminal.tally(1, 2) == "1/2 guests match their manifests"
 
 
 def test_colors_take_no_room():

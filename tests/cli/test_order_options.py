@@ -153,7 +153,7 @@ def test_unknown_or_short_id_approves_nothing(
 
 def test_approval_for_a_time_of_day_begins_at_the_next_one(tmp_path: Path) -> None:
     status = replace(STATUS, zone="Asia/Jakarta")
-    code = run(tmp_path, ["approve", "db", "--at", "17:00"], status=status)
+    code = run(tmp_path, ["approve", "db", "--from", "17:00"], status=status)
     (order,) = recorded(tmp_path)
 
     assert code == 0
@@ -198,10 +198,12 @@ def test_approval_for_a_window_lasts_while_it_is_open(tmp_path: Path) -> None:
     [
         pytest.param(["--window", "nigth"], "not found in policy.windows", id="unknown-window"),
         pytest.param(
-            ["--window", "night", "--at", "17:00"], "remove the other times", id="window-and-time"
+            ["--window", "night", "--from", "17:00"],
+            "remove the other times",
+            id="window-and-time",
         ),
-        pytest.param(["--at", "5pm"], "write 17:00", id="invalid-time"),
-        pytest.param(["--at", "2020-01-01T00:00"], "is in the past", id="past-time"),
+        pytest.param(["--from", "5pm"], "write 17:00", id="invalid-time"),
+        pytest.param(["--from", "2020-01-01T00:00"], "is in the past", id="past-time"),
     ],
 )
 def test_approval_for_an_invalid_time_is_refused(
@@ -217,7 +219,7 @@ def test_approval_for_an_invalid_time_is_refused(
 
 
 def test_acknowledgement_contains_all_actions_that_the_fuse_holds(tmp_path: Path) -> None:
-    code = run(tmp_path, ["acknowledge", "ab12cd34"])
+    code = run(tmp_path, ["approve", "ab12cd34"])
     (order,) = recorded(tmp_path)
 
     assert code == 0
@@ -231,7 +233,7 @@ def test_acknowledgement_contains_all_actions_that_the_fuse_holds(tmp_path: Path
 
 
 def test_acknowledgement_of_removed_services_lasts_longer(tmp_path: Path) -> None:
-    run(tmp_path, ["acknowledge", "feed5eed"], status=replace(STATUS, fuses=(LOST,)))
+    run(tmp_path, ["approve", "feed5eed"], status=replace(STATUS, fuses=(LOST,)))
     (order,) = recorded(tmp_path)
 
     assert isinstance(order, Acknowledge)
@@ -242,9 +244,9 @@ def test_acknowledgement_of_removed_services_lasts_longer(tmp_path: Path) -> Non
 def test_unknown_fingerprint_acknowledges_nothing(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    assert run(tmp_path, ["acknowledge", "00000000"]) == 1
+    assert run(tmp_path, ["approve", "00000000"]) == 1
     assert recorded(tmp_path) == ()
-    assert "fuses that hold a plan: ab12cd34" in capsys.readouterr().err
+    assert "ab12cd34 (" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(
@@ -281,14 +283,22 @@ def test_suspension_applies_to_the_chosen_guest_service_or_node(
         pytest.param(
             ["suspend", "web-1"], "--for or --until is required", id="suspend-without-end"
         ),
-        pytest.param(["freeze"], "--for or --until is required", id="freeze-without-end"),
         pytest.param(
-            ["freeze", "--for", "2"], "is not a valid duration", id="duration-without-unit"
+            ["suspend", "--all"], "--for or --until is required", id="freeze-without-end"
         ),
-        pytest.param(["freeze", "--until", "2020-01-01T00:00"], "is in the past", id="past-time"),
-        pytest.param(["freeze", "--until", "tomorrow"], "write 17:00 or 2026", id="invalid-time"),
         pytest.param(
-            ["freeze", "--for", "2h", "--until", "2030-01-01"], "not both", id="two-ends"
+            ["suspend", "--all", "--for", "2"],
+            "is not a valid duration",
+            id="duration-without-unit",
+        ),
+        pytest.param(
+            ["suspend", "--all", "--until", "2020-01-01T00:00"], "is in the past", id="past-time"
+        ),
+        pytest.param(
+            ["suspend", "--all", "--until", "tomorrow"], "write 17:00 or 2026", id="invalid-time"
+        ),
+        pytest.param(
+            ["suspend", "--all", "--for", "2h", "--until", "2030-01-01"], "not both", id="two-ends"
         ),
         pytest.param(["suspend", "wbe-1", "--for", "2h"], "no guest wbe-1", id="unknown-guest"),
         pytest.param(
@@ -301,16 +311,18 @@ def test_suspension_applies_to_the_chosen_guest_service_or_node(
             id="two-scopes",
         ),
         pytest.param(
-            ["break-glass", "--all", "--for", "1h"], "--reason", id="break-glass-without-reason"
+            ["approve", "--emergency", "--all", "--for", "1h"],
+            "--reason",
+            id="emergency-without-reason",
         ),
         pytest.param(
-            ["break-glass", "--all", "--for", "1h", "--reason", " "],
+            ["approve", "--emergency", "--all", "--for", "1h", "--reason", " "],
             "needs a reason",
-            id="break-glass-with-blank-reason",
+            id="emergency-with-blank-reason",
         ),
         pytest.param(
-            ["break-glass", "web-1", "--all", "--for", "1h", "--reason", "fire"],
-            "remove the name",
+            ["approve", "--emergency", "web-1", "--all", "--for", "1h", "--reason", "fire"],
+            "exactly one of",
             id="all-and-a-guest",
         ),
     ],
@@ -327,10 +339,10 @@ def test_incomplete_or_wrong_order_is_refused(
     assert message in capsys.readouterr().err
 
 
-def test_thaw_ends_a_freeze(tmp_path: Path) -> None:
-    assert main.outcome(["thaw"]) == 1
-    assert main.outcome(["freeze", "--for", "1d", "--reason", "accreditation"]) == 0
-    assert main.outcome(["thaw", "--reason", "they left"]) == 0
+def test_revoke_ends_a_freeze(tmp_path: Path) -> None:
+    assert main.outcome(["revoke", "freeze"]) == 1
+    assert main.outcome(["suspend", "--all", "--for", "1d", "--reason", "accreditation"]) == 0
+    assert main.outcome(["revoke", "freeze", "--reason", "they left"]) == 0
     freeze, revoke = recorded(tmp_path)
 
     assert isinstance(freeze, Freeze)
@@ -339,21 +351,18 @@ def test_thaw_ends_a_freeze(tmp_path: Path) -> None:
     assert [*active_orders()] == []
 
 
-def test_resume_ends_the_suspension_of_the_given_name(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_revoke_ends_the_suspension_of_the_given_name(tmp_path: Path) -> None:
     run(tmp_path, ["suspend", "web-1", "--for", "2h"])
     run(tmp_path, ["suspend", "--node", "pve1", "--for", "2h"])
 
-    assert main.outcome(["resume"]) == 1
-    assert "which suspension?" in capsys.readouterr().err
-    assert main.outcome(["resume", "pve1"]) == 0
-    assert main.outcome(["resume"]) == 0
+    assert main.outcome(["revoke", "pve1"]) == 0
+    assert [order.scope.name for order in active_orders()] == ["web-1"]
+    assert main.outcome(["revoke", "web-1"]) == 0
     assert [*active_orders()] == []
 
 
 def test_revoke_cancels_any_order(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    run(tmp_path, ["break-glass", "--all", "--for", "1h", "--reason", "fire"])
+    run(tmp_path, ["approve", "--emergency", "--all", "--for", "1h", "--reason", "fire"])
     (emergency,) = recorded(tmp_path)
 
     assert isinstance(emergency, BreakGlass)
@@ -370,7 +379,7 @@ def test_orders_file_that_is_not_writable_is_an_error(
     (tmp_path / "orders.sqlite3").mkdir()
     monkeypatch.setenv("QLOP_ORDERS", str(tmp_path / "orders.sqlite3"))
 
-    assert main.outcome(["freeze", "--for", "1h"]) == 1
+    assert main.outcome(["suspend", "--all", "--for", "1h"]) == 1
     assert "orders.sqlite3" in capsys.readouterr().err
 
 
@@ -381,7 +390,7 @@ def test_until_and_its_confirmation_are_in_the_zone_of_the_site(
     capsys: pytest.CaptureFixture[str],
     source: str,
 ) -> None:
-    arguments = ["freeze", "--until", "2100-01-01T08:00"]
+    arguments = ["suspend", "--all", "--until", "2100-01-01T08:00"]
     if source == "daemon":
         run(tmp_path, arguments, status=replace(STATUS, zone="Asia/Jakarta"))
     else:
@@ -406,7 +415,7 @@ def test_until_and_its_confirmation_are_in_the_zone_of_the_site(
 def test_until_is_in_the_zone_of_the_machine_if_that_of_the_site_is_unknown(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    main.outcome(["freeze", "--until", "2100-01-01T08:00"])
+    main.outcome(["suspend", "--all", "--until", "2100-01-01T08:00"])
     (order,) = recorded(tmp_path)
 
     assert order.until == datetime(2100, 1, 1, 8).astimezone()
@@ -423,10 +432,10 @@ def test_order_has_the_user_that_the_kernel_reports_and_the_claimed_one(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     caller = f"{local_socket.user_name(os.getuid())}@{socket.gethostname()}"
-    run(tmp_path, ["freeze", "--for", "1h"])
+    run(tmp_path, ["suspend", "--all", "--for", "1h"])
     monkeypatch.setenv("SUDO_USER", "ani")
-    run(tmp_path, ["freeze", "--for", "1h"])
-    main.outcome(["freeze", "--for", "1h"])
+    run(tmp_path, ["suspend", "--all", "--for", "1h"])
+    main.outcome(["suspend", "--all", "--for", "1h"])
     claimed = f"{caller} (claimed: ani@{socket.gethostname()})"
 
     assert [order.by for order in recorded(tmp_path)] == [caller, claimed, claimed]
@@ -438,7 +447,7 @@ def test_order_that_the_daemon_can_not_record_is_an_error(
 ) -> None:
     (tmp_path / "orders.sqlite3").write_text("this is not an order book at all")
 
-    assert run(tmp_path, ["freeze", "--for", "1h"]) == 1
+    assert run(tmp_path, ["suspend", "--all", "--for", "1h"]) == 1
     assert "The orders could not be written" in capsys.readouterr().err
 
 

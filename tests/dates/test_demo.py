@@ -43,7 +43,7 @@ def test_demo_ends_calmly(tmp_path, name):
         "Running VMs and containers: 13 of 13.",
         "Everything is as the manifests describe it.",
         "To look around and simulate failures, start the demo without --once.",
-        "converged: 13/13 guests",
+        "13/13 guests match their manifests",
     ]
 
 

@@ -44,7 +44,7 @@ def test_plan_is_applied_and_shown_by_all_reading_commands(
     assert not (tmp_path / "journal.sqlite3").exists()
 
     code, out, err = qlop(capsys, "apply", "--plan", file)
-    assert (code, out.splitlines()[-1]) == (0, "converged: 10/10 guests"), out + err
+    assert (code, out.splitlines()[-1]) == (0, "10/10 guests match their manifests"), out + err
 
     code, out, _ = qlop(capsys, "plan")
     assert (code, out) == (0, "Plan: nothing to do. 10/10 guests match their manifests.\n"), out
@@ -97,7 +97,7 @@ def test_manual_changes_are_undone_except_for_the_owner_mark(
     assert (code, verbs) == (2, ["configure", "start"])
 
     code, out, err = qlop(capsys, "apply")
-    assert (code, out) == (0, "converged: 1/1 guests\n"), err
+    assert (code, out) == (0, "1/1 guests match their manifests\n"), err
 
     server.do(f"guest {vmid} set description=mine")
     code, out, _ = qlop(capsys, "apply")

@@ -72,7 +72,7 @@ def test_demo_creates_all_guests_and_checks_them_in_the_simulator(
 
     assert done.returncode == 0, done.stdout[-4000:] + done.stderr
     lines = done.stdout.splitlines()
-    assert lines[-1] == "converged: 3/3 guests"
+    assert lines[-1] == "3/3 guests match their manifests"
     assert "2/3 guests have a good backup: qlop backups" in lines
     assert sorted(line.split()[3] for line in lines if "  ready  " in line) == [
         "report",

@@ -202,7 +202,7 @@ def test_dumps_are_taken_verified_and_restored_and_each_printed_remedy_works(
         revoke = remedies(shell.run(copy, typed="lis-db\n"))[-1]
         assert source.sql("SELECT count(*) FROM patients", "lis_restored") == "40"
         again = ("restore-dump", "lis", "--into=lis-db", "--database=lis", "--as=lis_restored")
-        assert "already exists" in place.qlop(*again, "--confirm", "lis-db").stderr
+        assert "already exists" in place.qlop(*again, "--yes").stderr
         source.sql(revoke)
         shell.run("qlop dump lis")
         assert len(status_of(daemon)["dumps"]) == 2

@@ -104,7 +104,7 @@ def test_suspension_and_history_follow_a_rename(
     assert (code, "suspended changes to service shop until" in err) == (3, True), err
     assert "mark shop (100) as managed" in qlop(capsys, "history", "shop")[1]
     assert "[suspended]" in qlop(capsys, "plan")[1]
-    assert qlop(capsys, "resume", "shop")[0] == 0
+    assert qlop(capsys, "revoke", "shop")[0] == 0
     assert qlop(capsys, "rename", "web-example", "shop")[0] == 0
     assert "service=shop index=1" in server.cluster.world.guests[100].config["description"]
 

@@ -46,7 +46,7 @@ def test_deleted_guest_is_created_again_after_an_order(
     assert (code, "Container 10000 (app)" in err) == (1, True), err
     assert "in a script, add --yes" in err
     assert qlop(capsys, "recreate", "web", "-y")[0] == 1
-    assert qlop(capsys, "recreate", "app", "--yes-build-empty", "--no-wait")[0] == 0
+    assert qlop(capsys, "recreate", "app", "--yes", "--no-wait")[0] == 0
     code, out, err = qlop(capsys, "apply")
     assert code == 0, out + err
     (vmid,) = [vmid for vmid, guest in guests.items() if guest.config.get("hostname") == "app"]

@@ -21,7 +21,7 @@ def test_guest_is_found_by_its_name_in_pve(
     assert "The guest matches its manifest" in qlop(capsys, "explain", "WEB.example")[1]
     assert "mark web-example (100) as managed" in qlop(capsys, "history", "Web.Example")[1]
     assert "suspend web-example," in qlop(capsys, "suspend", "Web.Example", "--for", "1h")[1]
-    assert qlop(capsys, "resume", "100")[0] == 0
+    assert qlop(capsys, "revoke", "100")[0] == 0
     assert "backup of web-example" in qlop(capsys, "restore", "Web.Example")[2]
     assert "Unmanaged" in qlop(capsys, "explain", "FILES")[1]
 

@@ -61,7 +61,10 @@ def test_daemon_works_with_odd_text_everywhere(tmp_path: Path) -> None:
             for header in (b"X-Gitlab-Token: \xff", b"X-Gitea-Signature: \xff"):
                 assert status_for(daemon.port, b"POST /webhook/git", header) == 403
 
-            assert site.qlop("freeze", "--for", "1h", "--reason", "caf\udce9").returncode == 0
+            assert (
+                site.qlop("suspend", "--all", "--for", "1h", "--reason", "caf\udce9").returncode
+                == 0
+            )
             wait_until(lambda: "caf\ufffd" in site.qlop("status").stdout, why=daemon.log)
             found = json.loads(site.qlop("status", "--json").stdout)
             assert found["commit"]["subject"] == f"{subject[:200]}…"

@@ -97,7 +97,7 @@ def test_guest_is_replaced_by_its_backup_and_back(
     code, _, err = qlop(capsys, "restore", "app", "--undo")
     assert (code, "add --yes" in err) == (1, True), err
 
-    assert qlop(capsys, "restore", "app", "--undo", "--yes-replace", "--no-wait")[0] == 0
+    assert qlop(capsys, "restore", "app", "--undo", "--yes", "--no-wait")[0] == 0
 
     qlop(capsys, "apply")
     assert guests[10000].is_running

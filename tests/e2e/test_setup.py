@@ -173,7 +173,10 @@ def test_refused_secret_is_asked_again(
         terminal.wait_for("Change its connection to the cluster?")
         terminal.type("\n")
         terminal.wait_for("Where should messages go?")
-        terminal.type("\x04")  # A script has no more answers.
+        terminal.type("\n")
+        for question in ("Let qlop keep changes", "Paste the push URL", "Open the page"):
+            terminal.wait_for(question)
+            terminal.type("\n")
         assert "No outside monitor" in terminal.wait_for("FAILURES: 0")
         assert "Paste the output here" not in terminal.text
         assert "Does PVE show this fingerprint too" not in terminal.text

@@ -80,11 +80,11 @@ def test_daemon_works_with_a_thousand_idle_connections(site: Site) -> None:
 def test_order_has_its_effect_in_the_daemon_at_once(site: Site) -> None:
     with run_daemon(site) as daemon:
         wait_until(daemon.is_converged, why=daemon.log)
-        frozen = site.qlop("freeze", "--for", "1h", "--reason", "accreditation")
+        frozen = site.qlop("suspend", "--all", "--for", "1h", "--reason", "accreditation")
         site.declare(CHANGED)
         wait_until(lambda: "frozen" in site.qlop("status").stdout, why=daemon.log)
         assert site.cluster.changes == []
-        assert site.qlop("thaw").returncode == 0
+        assert site.qlop("revoke", "freeze").returncode == 0
         wait_until(lambda: len(site.cluster.changes) == 1, why=daemon.log)
         assert "accreditation" in site.qlop("history").stdout
     assert frozen.returncode == 0
@@ -94,7 +94,7 @@ def test_order_has_its_effect_in_the_daemon_at_once(site: Site) -> None:
 def test_plan_of_the_daemon_is_the_same_as_a_fresh_one(site: Site) -> None:
     with run_daemon(site) as daemon:
         wait_until(daemon.is_converged, why=daemon.log)
-        assert site.qlop("freeze", "--for", "1h").returncode == 0
+        assert site.qlop("suspend", "--all", "--for", "1h").returncode == 0
         assert site.qlop("plan").returncode == 0
         branch = site.home / "branch"
         branch.mkdir()

@@ -35,7 +35,7 @@ def test_commands_do_the_work_if_no_daemon_runs(site: Site) -> None:
     assert made.returncode == 0, made
     assert json.loads(made.stdout)[0]["result"] == "done"
 
-    swapped = site.qlop("restore", "app", "--swap", "--yes-replace", "--wait")
+    swapped = site.qlop("restore", "app", "--swap", "--yes", "--wait")
 
     assert swapped.returncode == 0, swapped
     assert re.search(r"done: app is guest 10001 .* Guest 10000 is stopped", swapped.stdout)
@@ -53,7 +53,7 @@ def test_terminal_waits_for_the_daemon_and_ctrl_c_keeps_the_order(site: Site) ->
     environment = served.clean_environment(site.environment)
     with served.run_daemon(site) as daemon:
         served.wait_until(daemon.is_converged)
-        assert site.qlop("freeze", "--for", "1h").returncode == 0
+        assert site.qlop("suspend", "--all", "--for", "1h").returncode == 0
         with PseudoTerminal(environment, "backup", "app", "--storage", "nas") as held:
             assert held.exit_code() == 3, held.text
         assert re.search(r"waits: .* froze all changes", held.text)
@@ -62,7 +62,7 @@ def test_terminal_waits_for_the_daemon_and_ctrl_c_keeps_the_order(site: Site) ->
             stopped.process.send_signal(signal.SIGINT)
             assert stopped.exit_code() == 130, stopped.text
         assert "The order stays. The daemon continues it." in stopped.text
-        site.qlop("thaw")
+        site.qlop("revoke", "freeze")
         served.wait_until(
             lambda: "succeeded" in daemon.get("/history?as=text")[1].partition("back up app (")[2]
         )

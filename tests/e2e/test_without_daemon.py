@@ -75,7 +75,7 @@ def site(tmp_path_factory):
         found.confirm_missing()
         found.do("backup 10000 nas")
         assert found.qlop("apply").returncode == 0
-        assert found.qlop("freeze", "--for", "9d", "-r", "stocktaking").returncode == 0
+        assert found.qlop("suspend", "--all", "--for", "9d", "-r", "stocktaking").returncode == 0
         yield found
 
 

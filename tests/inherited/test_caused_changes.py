@@ -98,7 +98,7 @@ def test_report_waits_for_the_firewall_that_names_the_edited_service(tmp_path):
         assert "qlop waits for the firewall rules of lis" in report(site)
         assert site.exit_code == 3
 
-        site.type("qlop resume lis")
+        site.type("qlop revoke lis")
         assert "Only partly complete" in report(site, "10m")
         assert "10.10.20.204" in repr(site.cluster.world.firewall)
 

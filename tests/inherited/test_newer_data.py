@@ -242,7 +242,7 @@ def test_end_of_a_drain_keeps_the_disks_of_a_node_that_died_in_it(tmp_path):
         protect(site)
         site.do("node pve3 up", wait_s=200)
 
-        site.type("qlop undrain pve3 --no-wait")
+        site.type("qlop revoke pve3 --no-wait")
         site.do("node pve3 maintenance off", wait_s=200)
 
         assert has_file(site)

@@ -142,7 +142,7 @@ def test_limits_apply_to_requests_and_to_the_order_book(tmp_path, capsys):
         assert "90 days" in post(site, form, "page", "snapshot").message
 
         site.stop_daemon()
-        words = ["freeze", "--for", "1h", "-c", str(site.root / "qlop.yaml")]
+        words = ["suspend", "--all", "--for", "1h", "-c", str(site.root / "qlop.yaml")]
         assert main.outcome([*words, "-r", "x" * 201]) == options.USAGE
         assert "200 characters" in capsys.readouterr().err
         site.start_daemon()

@@ -103,7 +103,7 @@ def test_approval_leaves_out_a_waiting_commit_without_its_key(tmp_path):
         by_colleague(site)
         add_socket(site)
         push(site)
-        site.type("qlop resume intranet")
+        site.type("qlop revoke intranet")
         site.wait(120)
 
         assert "Citra" not in shown(site, "qlop approve intranet")

@@ -105,7 +105,7 @@ def test_stored_order_covers_no_later_pending_value(tmp_path):
         assert site.guest(VM).config["kvm"] == "0"
 
 
-@pytest.mark.parametrize("command", [f"suspend {VM}", "freeze"])
+@pytest.mark.parametrize("command", [f"suspend {VM}", "suspend --all"])
 def test_restart_of_a_suspended_guest_is_refused_at_once(tmp_path, command):
     with adopted(tmp_path, VM, "wiki") as site:
         site.type(f"qlop {command} --for 1h -r update")

@@ -86,7 +86,7 @@ def test_copied_server_fails_its_health_check_after_the_switch(
 
             def run(command: str, code: int = 0) -> str:
                 more = [
-                    "--confirm=simrs",
+                    "--yes",
                     "--watch=1s",
                     *(f"--exclude={one}" for one in SAME_ON_BOTH),
                 ]

@@ -239,7 +239,7 @@ def test_command_copies_vms_and_goes_back(guide: Guide, tmp_path: Path) -> None:
         }
         words = [examples.get(one, one) for one in shlex.split(guide.take().replace("\\", ""))[1:]]
         assert "no record of a copy" in site.qlop(*words, "--undo").stderr
-        assert "No daemon is running" in site.qlop(*words, "--confirm=copy").stderr
+        assert "No daemon is running" in site.qlop(*words, "--yes").stderr
         with served.run_daemon(site) as daemon:
             served.wait_until(daemon.is_converged)
             assert "becomes VM 4302" in site.qlop(*words, "--dry-run").stdout
@@ -248,6 +248,6 @@ def test_command_copies_vms_and_goes_back(guide: Guide, tmp_path: Path) -> None:
         source, copy = old.cluster.world.guests[302], site.cluster.world.guests[4302]
         assert (source.is_running, copy.is_running) == (False, True)
 
-        assert site.qlop(*words, "--undo", "--confirm=undo").stderr == ""
+        assert site.qlop(*words, "--undo", "--yes").stderr == ""
         assert (source.is_running, copy.is_running) == (True, False)
         assert "may be an earlier copy" in site.qlop(*words).stderr

@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import re
 import shutil
 import sqlite3
 from datetime import timedelta
@@ -29,9 +30,14 @@ def rows(file: Path, table: str) -> list[str]:
 def check_nothing_is_lost(stored: list[str], again: list[str]) -> None:
     """Check that each stored value is still there when it is written again."""
     for pair in zip(stored, again, strict=True):
-        old, new = (json.loads(text.replace('+00:00"', 'Z"')) for text in pair)
-        assert new.pop("format") >= old.pop("format")  # Some actions had a too old format.
+        old, new = (json.loads(comparable(text)) for text in pair)
+        assert new.pop("format") >= old.pop("format")
         assert with_keys_of(old, new) == old
+
+
+def comparable(text: str) -> str:
+    """Return a row with today's spelling of times, and without a field that qlop ignores."""
+    return re.sub(r',"is_by_qlop":\w+', "", text).replace('+00:00"', 'Z"')
 
 
 def with_keys_of(old: object, new: object) -> object:

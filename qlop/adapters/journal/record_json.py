@@ -22,7 +22,6 @@ from qlop.adapters.journal.json_values import (
     to_line,
 )
 from qlop.model.action import expect
-from qlop.model.action.traits import TRAITS
 from qlop.model.action.verb import Verb
 from qlop.model.archives.retention import RetentionApproved
 from qlop.model.features.drain import Home
@@ -46,37 +45,37 @@ from qlop.model.history.trial import TrialJudged
 from qlop.model.history.uptime import Heartbeat
 
 FORMAT = 7
-"""The newest format. It changes with each new kind of record that an older qlop would misread."""
+"""The format of new records. It changes with each new action or record that an older qlop would misread."""
 
-_KINDS: Mapping[type[JournalRecord], tuple[str, int]] = {
-    Intended: ("intended", 1),
-    Dispatched: ("dispatched", 1),
-    Finished: ("finished", 1),
-    Tombstone: ("tombstone", 2),
-    TombstoneCleared: ("reprieve", 2),
-    TrialJudged: ("judged", 2),
-    GuestsSeen: ("guests-seen", 3),
-    Heartbeat: ("heartbeat", 3),
-    ObjectIntended: ("object-intended", 4),
-    AccessProbed: ("access-probed", 5),
-    CopyChecked: ("copy-checked", 5),
-    RestoreTested: ("restore-tested", 5),
-    LoadTested: ("load-tested", 5),
-    StepDue: ("step-due", 5),
-    Recovered: ("recovered", 5),
-    CommitActive: ("commit-active", 5),
-    CommitDone: ("commit-done", 5),
-    Home: ("home", 5),
-    RetentionApproved: ("retention-approved", 6),
+_KINDS: Mapping[type[JournalRecord], str] = {
+    Intended: "intended",
+    Dispatched: "dispatched",
+    Finished: "finished",
+    Tombstone: "tombstone",
+    TombstoneCleared: "reprieve",
+    TrialJudged: "judged",
+    GuestsSeen: "guests-seen",
+    Heartbeat: "heartbeat",
+    ObjectIntended: "object-intended",
+    AccessProbed: "access-probed",
+    CopyChecked: "copy-checked",
+    RestoreTested: "restore-tested",
+    LoadTested: "load-tested",
+    StepDue: "step-due",
+    Recovered: "recovered",
+    CommitActive: "commit-active",
+    CommitDone: "commit-done",
+    Home: "home",
+    RetentionApproved: "retention-approved",
 }
-"""The name of each kind in the journal, and the oldest format that supports it."""
+"""The name of each kind in the journal."""
 
-_KINDS_BY_NAME = {name: kind for kind, (name, _) in _KINDS.items()}
+_KINDS_BY_NAME = {name: kind for kind, name in _KINDS.items()}
 
 KIND_NAMES = frozenset(_KINDS_BY_NAME)
 
 _FREQUENT = {
-    f'{{"format":{version},"record":"{_KINDS[kind][0]}"': kind
+    f'{{"format":{version},"record":"{_KINDS[kind]}"': kind
     for kind in (Intended, Dispatched, Finished)
     for version in range(1, FORMAT + 1)
 }
@@ -106,15 +105,12 @@ _OLD_SHUT_PATH = "the change was undone, because it shut a declared path"
 
 def encode(record: JournalRecord) -> str:
     """Return ``record`` as one line of JSON."""
-    kind, version = _KINDS[type(record)]
     fields = {_STORED_NAMES.get(name, name): value for name, value in to_fields(record).items()}
-    if isinstance(record, Intended | ObjectIntended):
-        version = max(version, TRAITS[record.verb].journal_format)
     if isinstance(record, Intended):
         fields["impact"] = record.impact.name.lower()
     elif isinstance(record, Heartbeat):
         fields["uptime_us"] = record.uptime // timedelta(microseconds=1)
-    return to_line({"format": version, "record": kind} | fields)
+    return to_line({"format": FORMAT, "record": _KINDS[type(record)]} | fields)
 
 
 def decode(text: str) -> JournalRecord:

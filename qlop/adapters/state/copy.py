@@ -58,18 +58,18 @@ class StateCopy:
                 files[kind.name] = packed
         return files
 
-    def receive(self, files: Mapping[str, str] | None) -> None:
-        """Store the files of the active daemon. None: its version sends none."""
+    def receive(self, files: Mapping[str, str]) -> None:
+        """Store the files of the active daemon."""
         if self.is_active:
             return  # It has just lost the lease, and still writes its own files.
-        if not self._has_followed or (files is None and self.received):
+        if not self._has_followed:
             self._forget_own()
         for kind in COPIED:
-            if files and kind.name in files:
+            if kind.name in files:
                 self._store.write(kind, _unpacked(files[kind.name]))
                 self.received[kind.name] = _digest(files[kind.name])
         for kind in EDITED:
-            if files and kind.name in files:
+            if kind.name in files:
                 content = _unpacked(files[kind.name])
                 if edited_copy.replace(self._store, kind, content, self._shared.get(kind)):
                     self._shared[kind] = content

@@ -92,16 +92,3 @@ COMMANDS = DAILY | {name: one for group in GROUPS.values() for name, one in grou
 _OF_RECOVERY = ("recovery.", "features.backups.", "features.dumps.", "features.restore_tests.")
 RECOVERY = frozenset(name for name, (path, _) in COMMANDS.items() if path.startswith(_OF_RECOVERY))
 """The commands that end with a list of their failed reads."""
-
-OLD_COMMANDS = {
-    "acknowledge": ("orders.approve.acknowledge", "qlop approve FINGERPRINT"),
-    "break-glass": ("orders.approve.break_glass", "qlop approve --emergency"),
-    "freeze": ("orders.suspend.freeze", "qlop suspend --all"),
-    "resume": ("orders.revoke.resume", "qlop revoke NAME"),
-    "thaw": ("orders.revoke.thaw", "qlop revoke freeze"),
-    "undrain": ("features.drain.drain.undrain", "qlop revoke NODE"),
-    "undelete": ("orders.keep.undelete", "qlop keep"),
-    "docs": ("state.handbook.handbook", "qlop handbook"),
-    "heal": ("features.healing.healing.application", "qlop healing"),
-}
-"""Commands that still work and that the help leaves out, each with its successor."""

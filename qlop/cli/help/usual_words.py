@@ -1,6 +1,6 @@
 """Lead from the commands of other tools, and from typing errors, to those of qlop."""
 
-from qlop.cli.help.command_table import COMMANDS, GROUPS, OLD_COMMANDS
+from qlop.cli.help.command_table import COMMANDS, GROUPS
 from qlop.model.messages.text import misspelled
 
 _SNAPSHOT = "docs/daily.md#go-back-to-a-snapshot"
@@ -76,8 +76,10 @@ _ADVICE = {
     "refuse reject deny decline disapprove": (
         "`qlop approve NAME --refuse` refuses a change that waits.",
     ),
-    "pause hold lock": ("`qlop suspend NAME --for 2h` stops changes. The guest keeps running.",),
-    "cancel abort continue unapprove uncordon unfreeze unpause unsuspend": (
+    "pause hold lock freeze": (
+        "`qlop suspend NAME --for 2h` stops changes. The guest keeps running.",
+    ),
+    "cancel abort continue resume thaw unapprove uncordon undrain unfreeze unpause unsuspend": (
         "`qlop revoke NAME` ends an approval, a suspension or a drain. `qlop status --all` lists them.",
     ),
     "unadopt unmanage": ("`qlop release NAME` stops managing a guest.",),
@@ -97,9 +99,7 @@ ADVICE = {word: "\n".join(lines) for words, lines in _ADVICE.items() for word in
 
 def advice(typed: str) -> str:
     """Return what to do instead of a command that does not exist. Nothing runs on a guess."""
-    meanings = {name: f"qlop {name}" for name in (*COMMANDS, *GROUPS)}
-    meanings |= {name: successor for name, (_, successor) in OLD_COMMANDS.items()}
-    hints = ADVICE | {name: f"Did you mean `{text}`?" for name, text in meanings.items()}
+    hints = ADVICE | {name: f"Did you mean `qlop {name}`?" for name in (*COMMANDS, *GROUPS)}
     word = typed.lower()
     found = [word] if word in hints else misspelled(word, hints)
     found = found or [name for name in COMMANDS if name.startswith(f"{word}-")]

@@ -161,14 +161,7 @@ class Run:
         if self._how.yes:
             self._show([line("No title is required. To choose, name the guest, without --yes.")])
             return False
-        try:
-            return typer.confirm(
-                "Require these titles? A new title then raises an alarm.", err=True
-            )
-        except typer.Abort as error:
-            if isinstance(error.__context__, KeyboardInterrupt):
-                raise
-            return False  # An older script has no more answers.
+        return typer.confirm("Require these titles? A new title then raises an alarm.", err=True)
 
     def _write(self, run: Plain, names: Sequence[str], *, titles: bool) -> None:
         written = self._step(

@@ -1,9 +1,6 @@
 """Offer ``qlop discover`` at the end of another command. That command keeps its exit code."""
 
-import contextlib
 from pathlib import Path
-
-import typer
 
 from qlop.cli import daemon_client, options, terminal
 from qlop.cli.ownership.find_checks import DiscoverOptions, Run
@@ -19,10 +16,9 @@ def offer(*, may_ask: bool, config: Path | None) -> None:
     """Ask a person at a terminal, if a daemon would run the checks. Otherwise print one line."""
     dialog = Dialog(says_yes=False)
     if may_ask and tty.can_offer() and _has_daemon(config):
-        with contextlib.suppress(typer.Abort):  # An older script has no more answers.
-            if dialog.confirm(QUESTION, default=False):
-                _discover(config)
-                return
+        if dialog.confirm(QUESTION, default=False):
+            _discover(config)
+            return
     advise(config)
 
 

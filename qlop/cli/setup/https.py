@@ -7,8 +7,6 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 from pathlib import Path
 
-import typer
-
 from qlop.adapters.settings.reporting import WebSettings
 from qlop.adapters.settings.values import DEFAULT_HTTPS_PORT, Address
 from qlop.adapters.system import paths
@@ -33,14 +31,12 @@ _ABOUT = (
 def offer(installation: Installation, dialog: Dialog) -> None:
     """Ask a person whether to open the page, unless it is open."""
     web = options.settings_of(installation.config, None).web
-    if web.https_listen is not None or not dialog.can_ask:
+    if web.https_listen is not None:
         return
     terminal.show(map(line, _ABOUT))
     try:
         if dialog.confirm("Open the page to the network?", default=False):
             open_page(installation)
-    except typer.Abort:  # An older script has no more answers.
-        terminal.say("")
     except CommandError as error:
         terminal.show_error(str(error), error.remedy)
 

@@ -3,7 +3,6 @@
 import asyncio
 from pathlib import Path
 
-import typer
 from pydantic import SecretStr
 
 from qlop.adapters.settings.reporting import NotifySettings
@@ -26,27 +25,17 @@ _ABOUT = (
 _QUESTION = "Where should messages go? Paste a URL (it is not shown), or press Enter to skip: "
 
 
-def offer(config: Path, dialog: Dialog) -> bool:
-    """Ask until a test message is sent, unless there are URLs. Return whether anybody answers.
-
-    A script that does not know this question has no more input. That is no error.
-    """
-    if not dialog.can_ask:
-        return False
+def offer(config: Path, dialog: Dialog) -> None:
+    """Ask until a test message is sent, unless there are URLs."""
     settings = options.settings_of(config, None).notify
     if settings.urls is not None:
-        return True
+        return
     terminal.show(map(line, _ABOUT))
-    try:
-        while text := dialog.read_secret(_QUESTION).strip():
-            found = destination.destinations(NotifySettings(urls=SecretStr(text)))
-            is_sent = asyncio.run(send_test_message(found))
-            if found and is_sent:
-                files.write(config.with_name(FILE_NAME), f"{text}\n", files.SECRET_MODE)
-                terminal.say(f"The URL is in {config.with_name(FILE_NAME)}.")
-                break
-            terminal.say("The URL was not saved. Correct it, and paste it again.")
-    except typer.Abort:
-        terminal.say("")
-        return False
-    return True
+    while text := dialog.read_secret(_QUESTION).strip():
+        found = destination.destinations(NotifySettings(urls=SecretStr(text)))
+        is_sent = asyncio.run(send_test_message(found))
+        if found and is_sent:
+            files.write(config.with_name(FILE_NAME), f"{text}\n", files.SECRET_MODE)
+            terminal.say(f"The URL is in {config.with_name(FILE_NAME)}.")
+            break
+        terminal.say("The URL was not saved. Correct it, and paste it again.")

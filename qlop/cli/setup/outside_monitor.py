@@ -3,7 +3,6 @@
 import asyncio
 from pathlib import Path
 
-import typer
 from pydantic import SecretStr
 
 from qlop.cli import options, terminal
@@ -31,28 +30,18 @@ _ALIVE_QUESTION = (
 )
 
 
-def offer(config: Path, dialog: Dialog) -> bool:
-    """Ask for each URL that is missing. Return whether anybody answers.
-
-    A script that does not know these questions has no more input. That is no error.
-    """
+def offer(config: Path, dialog: Dialog) -> None:
+    """Ask for each URL that is missing."""
     settings = options.settings_of(config, None).uptime_kuma
-    if not dialog.can_ask:
-        return False
     url = settings.url
     alive_url = settings.alive_url
     ca_file = settings.ca_file
-    try:
-        if url is None:
-            terminal.show(map(line, _ABOUT))
-            url = _ask(dialog, _QUESTION, config.with_name(FILE_NAME), ca_file, other=alive_url)
-        if url is not None and alive_url is None:
-            terminal.show(map(line, _ABOUT_ALIVE))
-            _ask(dialog, _ALIVE_QUESTION, config.with_name(ALIVE_FILE_NAME), ca_file, other=url)
-    except typer.Abort:
-        terminal.say("")
-        return False
-    return True
+    if url is None:
+        terminal.show(map(line, _ABOUT))
+        url = _ask(dialog, _QUESTION, config.with_name(FILE_NAME), ca_file, other=alive_url)
+    if url is not None and alive_url is None:
+        terminal.show(map(line, _ABOUT_ALIVE))
+        _ask(dialog, _ALIVE_QUESTION, config.with_name(ALIVE_FILE_NAME), ca_file, other=url)
 
 
 def _ask(

@@ -1,10 +1,7 @@
 """Set up or change the service: ask its questions in their order, and start it."""
 
-import contextlib
 import os
 from datetime import datetime
-
-import typer
 
 from qlop.cli import options, terminal
 from qlop.cli.setup import (
@@ -78,7 +75,7 @@ def _offer_service(installation: Installation, dialog: Dialog, *, default: bool)
     """Install and start the systemd service, if it is possible and a person wants it."""
     config = installation.config
     if reason := unit.obstacle(installation):
-        _ask_last(installation, dialog)
+        _offer_options(installation, dialog)
         terminal.show_note(f"The service is not installed. {reason}")
         return
     root = new_settings.git_url(config) or new_settings.desired_state(config)
@@ -88,21 +85,21 @@ def _offer_service(installation: Installation, dialog: Dialog, *, default: bool)
     )
     terminal.say("After a no, only its unit is written, for `systemctl enable --now qlop`.")
     starts = dialog.confirm("Install and start the service?", default=default)
-    _ask_last(installation, dialog)
+    _offer_options(installation, dialog)
     if starts:
         _install(installation, watches=False)
     else:
         unit.prepare(installation)
 
 
-def _ask_last(installation: Installation, dialog: Dialog) -> None:
-    """Ask the newer questions. They come last, because scripts answer in order."""
-    if not messages.offer(installation.config, dialog):
+def _offer_options(installation: Installation, dialog: Dialog) -> None:
+    """Ask a person for what the service reads at its start."""
+    if not dialog.can_ask:
         return
-    with contextlib.suppress(typer.Abort):  # An older script has no more answers.
-        _offer_keeping(installation, dialog)
-        if outside_monitor.offer(installation.config, dialog):
-            https.offer(installation, dialog)
+    messages.offer(installation.config, dialog)
+    _offer_keeping(installation, dialog)
+    outside_monitor.offer(installation.config, dialog)
+    https.offer(installation, dialog)
 
 
 def _offer_keeping(installation: Installation, dialog: Dialog) -> None:
@@ -120,13 +117,13 @@ def _offer_keeping(installation: Installation, dialog: Dialog) -> None:
 
 def _offer_watcher(installation: Installation, dialog: Dialog) -> None:
     """Start the service as a watcher, but only if a person answers yes."""
-    if not messages.offer(installation.config, dialog):
+    if not dialog.can_ask:
         return
+    messages.offer(installation.config, dialog)
     starts = _is_watcher_wanted(installation, dialog)
-    has_answered = outside_monitor.offer(installation.config, dialog)
-    if starts and has_answered:
-        https.offer(installation, dialog)
+    outside_monitor.offer(installation.config, dialog)
     if starts:
+        https.offer(installation, dialog)
         _install(installation, watches=True)
 
 

@@ -182,8 +182,6 @@ def routine_actions(state: Waiting) -> tuple[list[str], list[str]]:
     routine: list[str] = []
     left_out: list[str] = []
     for request in state.awaiting_approval:
-        if request.undoes is None:
-            raise CommandError("The daemon is too old for --all.", _waiting_text(state))
         if _why_not_routine(request) or _why_unexpected(request):
             left_out.append(left_out_text(request))
         else:

@@ -25,12 +25,12 @@ class Request:
     """The subject, or the guest to which a changed job or rule belongs."""
     summary: str
     lines: Sequence[str]
-    """The whole description. Empty if an older daemon sends only the summary."""
+    """The whole description."""
     impact: str
     changes: Plain
     """The old and the new values. Commands only compare them."""
-    undoes: bool | None
-    """Whether it undoes a change in PVE. None if the daemon is too old to say that."""
+    undoes: bool
+    """Whether it undoes a change in PVE."""
     endangers_others: bool
     leaves_disk: bool
     remounts: bool
@@ -85,9 +85,6 @@ def fuses_in(documents: Plain) -> list[WaitingFuse]:
 
 def _request(document: Mapping[str, Plain]) -> Request:
     subject = str(document.get("subject", ""))
-    undoes = None
-    if "undoes" in document:
-        undoes = bool(document["undoes"])
     return Request(
         id=str(document.get("id", "")),
         action=ActionId(str(document.get("action", ""))),
@@ -97,7 +94,7 @@ def _request(document: Mapping[str, Plain]) -> Request:
         lines=texts_in(document.get("text")),
         impact=str(document.get("impact", "")),
         changes=document.get("changes"),
-        undoes=undoes,
+        undoes=bool(document.get("undoes")),
         endangers_others=bool(document.get("endangers_others")),
         leaves_disk=bool(document.get("leaves_disk")),
         remounts=bool(document.get("remounts")),

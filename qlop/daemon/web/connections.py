@@ -25,7 +25,7 @@ REQUEST_S: Final = 15.0
 """How long a new connection may take to send a complete request."""
 ANSWER_S: Final = 60.0
 """How long the daemon may take to create an answer, and then the client to read it."""
-_WRITING = frozenset({("POST", "/keep"), ("POST", "/page/keep")})
+_WRITING = frozenset({("POST", "/keep")})
 """These requests wait for a commit."""
 SWEEP_S: Final = 1.0
 """How often connections are checked."""

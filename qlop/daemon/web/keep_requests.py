@@ -3,14 +3,12 @@
 A request names guests, and has no text for a file. Without ``write``, it is only a preview.
 """
 
-from collections.abc import Awaitable, Callable
-
 from aiohttp import web
 
 from qlop.daemon.web import health
 from qlop.daemon.web.authorization import Caller
 from qlop.daemon.web.bodies import document_answer, sent_json, text_answer
-from qlop.daemon.web.page import FindCaller, form_in, wishes_of_button
+from qlop.daemon.web.page import FindCaller, wishes_of_button
 from qlop.model.desired.offer import Consent
 from qlop.model.desired.patch import Wishes
 from qlop.model.ids import GuestName, VmId
@@ -26,8 +24,6 @@ from qlop.reporting.render.offer import offer_document
 from qlop.reporting.render.page import answers
 from qlop.reporting.render.status.situation import situation_of
 
-_NOT_SEEN = "it does not say which edit was confirmed"
-
 
 @value_class
 class KeepRequests:
@@ -40,7 +36,7 @@ class KeepRequests:
 
     def routes(self) -> list[web.RouteDef]:
         """Return the routes with their handlers."""
-        routes = [web.post("/keep", self._edit), web.post("/page/keep", self._edit_by_form)]
+        routes = [web.post("/keep", self._edit)]
         if self.is_local:
             routes.append(web.get("/keep", self._state))
         return routes
@@ -48,25 +44,7 @@ class KeepRequests:
     async def _state(self, request: web.Request) -> web.Response:
         return document_answer(request, {"refusal": self.control.edits.refusal}, [])
 
-    async def _edit_by_form(self, request: web.Request) -> web.Response:
-        """Take the form of the button Keep, as earlier releases send it."""
-        return await self._edit(request, self._sent_form)
-
-    async def _sent_form(self, request: web.Request) -> object:
-        form = await form_in(request)
-        if not form.get("seen"):
-            raise ValueError(_NOT_SEEN)
-        return {
-            "keep": self.control.view().named(form.get("name", "")).name,
-            "undone": "undone" in form,
-            "write": True,
-            "reason": form.get("reason", ""),
-            "seen": form["seen"],
-        }
-
-    async def _edit(
-        self, request: web.Request, read: Callable[[web.Request], Awaitable[object]] = sent_json
-    ) -> web.Response:
+    async def _edit(self, request: web.Request) -> web.Response:
         caller = await self.find_caller(request)
         if not isinstance(caller, Caller) or not caller.name:
             return text_answer("This requires a token with a name: `qlop token`.\n", 403)
@@ -76,7 +54,7 @@ class KeepRequests:
         if view.status.only_watches:
             return text_answer(ONLY_WATCHES, 403)
         try:
-            sent = await read(request)
+            sent = await sent_json(request)
             answer = await self._answer(sent, self._consent_in(sent, caller.name))
         except ValueError as error:
             return text_answer(f"This request is not valid: {error}\n", 400)
@@ -96,7 +74,7 @@ class KeepRequests:
                 limits.check_reason(reason.strip())  # A commit comes before the order.
                 return Consent(by=by, reason=reason.strip(), seen=seen)
             case {"write": True}:
-                raise ValueError(_NOT_SEEN)
+                raise ValueError("it does not say which edit was confirmed")
             case _:
                 return None
 

@@ -111,8 +111,6 @@ class Channel(Enum):
 class ActionTraits:
     """The effects of an action."""
 
-    journal_format: int
-    """The oldest format whose readers know the action. A new action needs a new format."""
     effect: Effect
     boot: Boot
     aim: Aim
@@ -134,7 +132,6 @@ class ActionTraits:
 
 
 _CHANGING_RUN = ActionTraits(
-    journal_format=5,
     effect=Effect.RUN,
     boot=Boot.NO,
     aim=Aim.MANIFEST,
@@ -147,7 +144,6 @@ _CHANGING_RUN = ActionTraits(
 
 TRAITS: Mapping[Verb, ActionTraits] = {
     Verb.CREATE: ActionTraits(
-        journal_format=1,
         effect=Effect.CREATED,
         boot=Boot.NO,
         aim=Aim.MANIFEST,
@@ -156,7 +152,6 @@ TRAITS: Mapping[Verb, ActionTraits] = {
         is_final=True,
     ),
     Verb.CLONE: ActionTraits(
-        journal_format=1,
         effect=Effect.CREATED,
         boot=Boot.NO,
         aim=Aim.MANIFEST,
@@ -165,7 +160,6 @@ TRAITS: Mapping[Verb, ActionTraits] = {
         is_final=True,
     ),
     Verb.RESTORE: ActionTraits(
-        journal_format=5,
         effect=Effect.CREATED,
         boot=Boot.NO,
         aim=Aim.MANIFEST,
@@ -174,7 +168,6 @@ TRAITS: Mapping[Verb, ActionTraits] = {
         is_final=True,
     ),
     Verb.CONFIGURE: ActionTraits(
-        journal_format=1,
         effect=Effect.CONFIGURED,
         boot=Boot.NO,
         aim=Aim.MANIFEST,
@@ -184,7 +177,6 @@ TRAITS: Mapping[Verb, ActionTraits] = {
         is_change=True,
     ),
     Verb.REPLACE: ActionTraits(
-        journal_format=2,
         effect=Effect.CONFIGURED,
         boot=Boot.NO,
         aim=Aim.MANIFEST,
@@ -195,7 +187,6 @@ TRAITS: Mapping[Verb, ActionTraits] = {
         is_final=True,
     ),
     Verb.HAND_OVER: ActionTraits(
-        journal_format=2,
         effect=Effect.DISK_MOVED,
         boot=Boot.NO,
         aim=Aim.MANIFEST,
@@ -203,7 +194,6 @@ TRAITS: Mapping[Verb, ActionTraits] = {
         downtime=Downtime.STOPPED,
     ),
     Verb.MOVE_DISK: ActionTraits(
-        journal_format=7,
         effect=Effect.VOLUME_GONE,
         boot=Boot.NO,
         aim=Aim.MANIFEST,
@@ -213,7 +203,6 @@ TRAITS: Mapping[Verb, ActionTraits] = {
         queues=(Queue.DISK_MOVE,),
     ),
     Verb.DELETE_OLD_DISK: ActionTraits(
-        journal_format=7,
         effect=Effect.VOLUME_GONE,
         boot=Boot.NO,
         aim=Aim.MANIFEST,
@@ -222,7 +211,6 @@ TRAITS: Mapping[Verb, ActionTraits] = {
         may_lose_data=True,
     ),
     Verb.RESIZE: ActionTraits(
-        journal_format=1,
         effect=Effect.CONFIGURED,
         boot=Boot.NO,
         aim=Aim.MANIFEST,
@@ -231,7 +219,6 @@ TRAITS: Mapping[Verb, ActionTraits] = {
         is_change=True,
     ),
     Verb.REGENERATE: ActionTraits(
-        journal_format=1,
         effect=Effect.NOTHING,
         boot=Boot.NO,
         aim=Aim.MANIFEST,
@@ -239,10 +226,9 @@ TRAITS: Mapping[Verb, ActionTraits] = {
         is_change=True,
     ),
     Verb.ASSIGN_POOL: ActionTraits(
-        journal_format=1, effect=Effect.NOTHING, boot=Boot.NO, aim=Aim.MANIFEST, queues=()
+        effect=Effect.NOTHING, boot=Boot.NO, aim=Aim.MANIFEST, queues=()
     ),
     Verb.START: ActionTraits(
-        journal_format=1,
         effect=Effect.RUNNING,
         boot=Boot.YES,
         aim=Aim.MANIFEST,
@@ -250,7 +236,6 @@ TRAITS: Mapping[Verb, ActionTraits] = {
         brings_up=True,
     ),
     Verb.RESUME: ActionTraits(
-        journal_format=1,
         effect=Effect.RUNNING,
         boot=Boot.NO,
         aim=Aim.MANIFEST,
@@ -258,7 +243,6 @@ TRAITS: Mapping[Verb, ActionTraits] = {
         brings_up=True,
     ),
     Verb.SHUTDOWN: ActionTraits(
-        journal_format=1,
         effect=Effect.STOPPED,
         boot=Boot.NO,
         aim=Aim.MANIFEST,
@@ -267,7 +251,6 @@ TRAITS: Mapping[Verb, ActionTraits] = {
         fuse=Disruption.STOP,
     ),
     Verb.REBOOT: ActionTraits(
-        journal_format=1,
         effect=Effect.TASK,
         boot=Boot.IN_NEW_PROCESS,
         aim=Aim.MANIFEST,
@@ -278,7 +261,6 @@ TRAITS: Mapping[Verb, ActionTraits] = {
         brings_up=True,
     ),
     Verb.RESTART_UNIT: ActionTraits(
-        journal_format=5,
         effect=Effect.NOTHING,
         boot=Boot.NO,
         aim=Aim.HEALTH,
@@ -287,7 +269,6 @@ TRAITS: Mapping[Verb, ActionTraits] = {
         channel=Channel.GUEST,
     ),
     Verb.WRITE_FILE: ActionTraits(
-        journal_format=5,
         effect=Effect.FILE,
         boot=Boot.NO,
         aim=Aim.MANIFEST,
@@ -298,7 +279,6 @@ TRAITS: Mapping[Verb, ActionTraits] = {
     Verb.PROVISION: _CHANGING_RUN,
     Verb.UPDATE_PACKAGES: _CHANGING_RUN,
     Verb.CHECK_SOFTWARE: ActionTraits(
-        journal_format=5,
         effect=Effect.RUN,
         boot=Boot.NO,
         aim=Aim.HEALTH,
@@ -306,7 +286,6 @@ TRAITS: Mapping[Verb, ActionTraits] = {
         channel=Channel.GUEST,
     ),
     Verb.GROW_FILE_SYSTEMS: ActionTraits(
-        journal_format=7,
         effect=Effect.RUN,
         boot=Boot.NO,
         aim=Aim.MANIFEST,
@@ -314,7 +293,6 @@ TRAITS: Mapping[Verb, ActionTraits] = {
         channel=Channel.GUEST,
     ),
     Verb.RESTART: ActionTraits(
-        journal_format=5,
         effect=Effect.TASK,
         boot=Boot.IN_NEW_PROCESS,
         aim=Aim.HEALTH,
@@ -324,7 +302,6 @@ TRAITS: Mapping[Verb, ActionTraits] = {
         brings_up=True,
     ),
     Verb.RESET: ActionTraits(
-        journal_format=5,
         effect=Effect.TASK,
         boot=Boot.YES,
         aim=Aim.HEALTH,
@@ -334,7 +311,6 @@ TRAITS: Mapping[Verb, ActionTraits] = {
         brings_up=True,
     ),
     Verb.SET_SERVERS: ActionTraits(
-        journal_format=5,
         effect=Effect.SERVERS,
         boot=Boot.NO,
         aim=Aim.MANIFEST,
@@ -342,7 +318,6 @@ TRAITS: Mapping[Verb, ActionTraits] = {
         channel=Channel.GUEST,
     ),
     Verb.MIGRATE: ActionTraits(
-        journal_format=1,
         effect=Effect.MOVED,
         boot=Boot.NO,
         aim=Aim.MANIFEST,
@@ -352,14 +327,12 @@ TRAITS: Mapping[Verb, ActionTraits] = {
         queues=(Queue.NODE, Queue.TARGET, Queue.MIGRATION),
     ),
     Verb.SNAPSHOT: ActionTraits(
-        journal_format=1,
         effect=Effect.TASK,
         boot=Boot.NO,
         aim=Aim.MANIFEST,
         tasks=("qmsnapshot", "vzsnapshot"),
     ),
     Verb.DELETE_SNAPSHOT: ActionTraits(
-        journal_format=1,
         effect=Effect.TASK,
         boot=Boot.NO,
         aim=Aim.MANIFEST,
@@ -367,7 +340,6 @@ TRAITS: Mapping[Verb, ActionTraits] = {
         may_lose_data=True,
     ),
     Verb.ROLLBACK: ActionTraits(
-        journal_format=2,
         effect=Effect.TASK,
         boot=Boot.YES,
         aim=Aim.MANIFEST,
@@ -377,7 +349,6 @@ TRAITS: Mapping[Verb, ActionTraits] = {
         may_lose_data=True,
     ),
     Verb.DESTROY: ActionTraits(
-        journal_format=1,
         effect=Effect.DELETED,
         boot=Boot.NO,
         aim=Aim.MANIFEST,
@@ -389,7 +360,6 @@ TRAITS: Mapping[Verb, ActionTraits] = {
         is_final=True,
     ),
     Verb.BACK_UP: ActionTraits(
-        journal_format=5,
         effect=Effect.TASK,
         boot=Boot.NO,
         aim=Aim.BACKUPS,
@@ -398,25 +368,20 @@ TRAITS: Mapping[Verb, ActionTraits] = {
         queues=(Queue.BACKUP,),
     ),
     Verb.DELETE_BACKUP: ActionTraits(
-        journal_format=5,
         effect=Effect.NOTHING,
         boot=Boot.NO,
         aim=Aim.BACKUPS,
         tasks=("imgdel",),
         may_lose_data=True,
     ),
-    Verb.PROTECT_BACKUP: ActionTraits(
-        journal_format=5, effect=Effect.NOTHING, boot=Boot.NO, aim=Aim.BACKUPS
-    ),
+    Verb.PROTECT_BACKUP: ActionTraits(effect=Effect.NOTHING, boot=Boot.NO, aim=Aim.BACKUPS),
     Verb.STOP_COPY: ActionTraits(
-        journal_format=5,
         effect=Effect.STOPPED,
         boot=Boot.NO,
         aim=Aim.MANIFEST,
         tasks=("qmstop", "vzstop"),
     ),
     Verb.DELETE_COPY: ActionTraits(
-        journal_format=5,
         effect=Effect.DELETED,
         boot=Boot.NO,
         aim=Aim.MANIFEST,
@@ -424,25 +389,18 @@ TRAITS: Mapping[Verb, ActionTraits] = {
         queues=(Queue.NODE, Queue.DESTRUCTION),
     ),
     Verb.CLEAN_IDENTITY: ActionTraits(
-        journal_format=6,
         effect=Effect.NOTHING,
         boot=Boot.NO,
         aim=Aim.MANIFEST,
         channel=Channel.GUEST,
     ),
     Verb.MAKE_TEMPLATE: ActionTraits(
-        journal_format=6, effect=Effect.TASK, boot=Boot.NO, aim=Aim.MANIFEST, tasks=("qmtemplate",)
+        effect=Effect.TASK, boot=Boot.NO, aim=Aim.MANIFEST, tasks=("qmtemplate",)
     ),
     # Firewall rules count for the fuse with their guests: see `PlannedObject.disconnected`.
-    Verb.ADD: ActionTraits(
-        journal_format=4, effect=Effect.OPTIONS, boot=Boot.NO, aim=Aim.MANIFEST, queues=()
-    ),
-    Verb.EDIT: ActionTraits(
-        journal_format=4, effect=Effect.OPTIONS, boot=Boot.NO, aim=Aim.MANIFEST, queues=()
-    ),
-    Verb.REMOVE: ActionTraits(
-        journal_format=4, effect=Effect.DELETED, boot=Boot.NO, aim=Aim.MANIFEST, queues=()
-    ),
+    Verb.ADD: ActionTraits(effect=Effect.OPTIONS, boot=Boot.NO, aim=Aim.MANIFEST, queues=()),
+    Verb.EDIT: ActionTraits(effect=Effect.OPTIONS, boot=Boot.NO, aim=Aim.MANIFEST, queues=()),
+    Verb.REMOVE: ActionTraits(effect=Effect.DELETED, boot=Boot.NO, aim=Aim.MANIFEST, queues=()),
 }
 assert TRAITS.keys() == {*Verb}, "an action has no row"
 

@@ -10,11 +10,6 @@ from qlop.model.ids import VmId
 from qlop.model.observed.last_known import KnownGuest
 from qlop.model.observed.state import GuestConfig
 
-UNSET_REASON = "The VM keeps the address that is set inside its backup."
-UNSET_REMEDY = (
-    "Set the address inside the VM. If its system has cloud-init, add cloudInit instead."
-)
-
 _VMID = re.compile(r"(?:vzdump-(?:qemu|lxc)-|backup/(?:vm|ct)/)(\d+)[-/]")
 
 
@@ -35,11 +30,6 @@ def vmid_in(backup: str) -> VmId | None:
     """Return the VMID in the name of a backup."""
     found = _VMID.search(backup)
     return VmId(int(found[1])) if found else None
-
-
-def unset_addresses(want: DesiredGuest) -> tuple[str, ...]:
-    """Return the cards of a copy whose address in the manifest can't reach its system."""
-    return tuple(nic.slot for nic in want.nics if nic.stated and backup_of(want))
 
 
 def keeps_address(kind: GuestKind, saved: GuestConfig | None, card: PlannedCard) -> bool:

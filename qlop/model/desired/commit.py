@@ -21,8 +21,6 @@ class Commit:
     author: str
     at: datetime
     subject: str
-    is_by_qlop: bool = False
-    """The commit describes what people have done in PVE, so it asks for no change."""
 
     @property
     def short_id(self) -> str:

@@ -35,7 +35,7 @@ FIRST_START_WITHIN = timedelta(seconds=15)
 WHOLE_SERVICE = 0
 """The index of a result that ends no trial, but says that its revision is no longer bad.
 
-No guest has this index, so older versions of qlop read the record and do nothing."""
+No guest has this index."""
 
 
 def is_visible(verb: Verb, impact: Impact) -> bool:

@@ -1,6 +1,6 @@
 """The date that stands for "never" outside qlop: in stored orders, JSON, metrics and messages.
 
-Other versions of qlop and people's scripts read this date. A sum or a time zone can overflow on it,
+Stored orders have this date, and people's scripts read it. A sum or a time zone can overflow on it,
 so convert to it only for output.
 """
 
@@ -21,7 +21,7 @@ def written_end(until: datetime | None) -> datetime:
 def to_written(order: Order) -> Order:
     """Return an order as it is stored and published.
 
-    A refusal is written as an approval that begins on the last day, so older versions do nothing.
+    A refusal is written as an approval that begins on the last day.
     """
     if isinstance(order, Approve) and order.is_refusal:
         order = replace(order, since=_LAST_DAY)

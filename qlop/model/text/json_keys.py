@@ -1,4 +1,4 @@
-"""The keys of each class in JSON. People use them in their scripts, so none is ever removed.
+"""The keys of each class in JSON. People use them in their scripts, so a removal is a break.
 
 A field is published only if it is listed here. ``qlop.model.formats.name_table`` explains the rows. A
 renamed field keeps its key: write ``key=field``.
@@ -24,14 +24,13 @@ JSON_KEYS = {
     "MakeTemplate": "subject vmid kind node",
     "GrowFileSystems": """subject vmid kind node run timeout_s after basis fallback provision disks
         mounts""",
-    "MarkForReplacement": """subject vmid kind node digest build moved_disks writes
-        carries=moved_disks""",
+    "MarkForReplacement": "subject vmid kind node digest build moved_disks writes",
     "MigrateGuest": "subject vmid kind node target mode with_local_disks grace_s with_conntrack",
     "Mount": "slot volume path new_file_system",
     "MoveDisk": "subject vmid kind node slot volume storage format size_bytes with_stop",
     "ProtectBackup": "subject vmid kind node volume holder protected",
     "ProvisionGuest": "subject vmid kind node run timeout_s after basis fallback provision",
-    "ReassignDisk": "subject vmid kind node slot successor digest heir=successor",
+    "ReassignDisk": "subject vmid kind node slot successor digest",
     "RebootGuest": "subject vmid kind node grace_s applies",
     "RegenerateCloudInit": "subject vmid kind node",
     "RemoveObject": "about options",
@@ -117,8 +116,7 @@ JSON_KEYS = {
     "DesiredFile": "path content mode comment check reload",
     "DesiredGuest": """name service index kind source vmid vmid_range options disks nics
         networks_declared declared_devices create_options pool leaves_pool power placement snapshots
-        shutdown_timeout may_stop change_policy windows when_missing exporters memory_bytes origin
-        consents=change_policy""",
+        shutdown_timeout may_stop change_policy windows when_missing exporters memory_bytes origin""",
     "DesiredImage": "content name compression appliance version",
     "DesiredNic": "slot mac properties",
     "DesiredProvision": "digest playbooks script groups secrets timeout drift check_every over_ssh",
@@ -131,7 +129,7 @@ JSON_KEYS = {
     "GuestAtRisk": "name vmid node is_managed detail",
     "GuestBackups": "guest backups unread unreadable hint",
     "GuestConfig": """digest options disks nics unused pending mark hardware_id running_nics
-        running_options pending_new witness=hardware_id""",
+        running_options pending_new""",
     "GuestLoss": "name vmid node loses since detail is_restorable is_recovered_by_ha obstacle",
     "GuestMove": """name vmid is_managed state mode target copy_bytes message remedy hold approval
         pending pending_digest""",
@@ -174,7 +172,7 @@ JSON_KEYS = {
     "OtherGuest": "vmid kind node mark hardware_id power",
     "Outage": "subject cause message detail remedy node since",
     "OwnerMark": """cluster service index vmid hardware_id generation build next_build moved_disks
-        boots line until login witness=hardware_id yields=next_build carries=moved_disks""",
+        boots line until login""",
     "Placement": "allowed preferred spread apart_from together_with",
     "PlannedAction": """action reason impact precondition queues hardware_id expects changes role
         before prepares hints id service index after fingerprint joins_previous""",

@@ -69,16 +69,13 @@ def test_record_of_each_verb_is_read_back(verb: Verb) -> None:
     assert record_json.decode(record_json.encode(entry)) == entry
 
 
-def test_record_has_all_fields_that_an_older_qlop_reads() -> None:
+def test_record_keeps_the_names_of_its_first_format() -> None:
     written = json.loads(record_json.encode(CLONE))
 
-    assert written | json.loads(WRITTEN_BY_0_1) == written | {"at": "2026-11-24T04:00:00+00:00"}
-
-
-def test_each_record_has_the_oldest_format_that_supports_it() -> None:
-    formats = [json.loads(record_json.encode(entry))["format"] for entry in RECORDS]
-
-    assert formats == [1, 1, 1, 1, 1, 2, 2, 3, 4, 6, 5, 5]
+    assert written | json.loads(WRITTEN_BY_0_1) == written | {
+        "format": 1,
+        "at": "2026-11-24T04:00:00+00:00",
+    }
 
 
 NEW_IN_FORMAT = {
@@ -94,15 +91,14 @@ NEW_IN_FORMAT = {
 """The actions that the released readers of each format know first. Never add one to a row."""
 
 
-@pytest.mark.parametrize("verb", Verb)
-def test_action_has_a_format_whose_readers_know_it(verb: Verb) -> None:
+def test_new_action_needs_a_new_format() -> None:
     """So an older qlop says that a newer one wrote the journal, and not that it is damaged."""
-    entry = intended(0, verb) if verb in GUEST_VERBS else replace(object_intended(0), verb=verb)
-    released = [number for number, verbs in NEW_IN_FORMAT.items() if verb.value in verbs.split()]
+    released = " ".join(NEW_IN_FORMAT.values()).split()
+    new = {verb.value for verb in Verb} - {*released}
 
-    written = json.loads(record_json.encode(entry))["format"]
+    written = json.loads(record_json.encode(intended(0, Verb.START)))["format"]
 
-    assert written in (released or range(max(NEW_IN_FORMAT) + 1, record_json.FORMAT + 1))
+    assert not new or written > max(NEW_IN_FORMAT)
 
 
 @pytest.mark.parametrize("verb", GUEST_VERBS)

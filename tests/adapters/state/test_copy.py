@@ -34,12 +34,12 @@ def test_only_changed_and_complete_files_are_sent(stores):
     assert StateFile(stores[1], table.NODES, dict).read() == Absent()
 
 
-def test_own_files_are_outdated_when_an_older_release_has_worked(stores):
+def test_own_files_are_outdated_when_the_other_daemon_has_worked(stores):
     store = stores[0]
     store.write(table.GUESTS, b"{}")
     (store.directory / table.GUESTS.watcher_name).write_text("{}")
 
-    StateCopy(store).receive(None)
+    StateCopy(store).receive({})
 
     assert StateFile(store, table.GUESTS, dict).read() == Absent()
 

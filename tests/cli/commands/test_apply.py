@@ -46,7 +46,7 @@ async def test_apply_ends_when_all_guests_are_converged() -> None:
     applied = await run(script)
 
     assert (applied.state, script.cycles) == (ApplyState.CONVERGED, 3)
-    assert text(applied) == "converged: 1/1 guests\n"
+    assert text(applied) == "1/1 guests match their manifests\n"
 
 
 async def test_held_guest_is_shown_with_its_remedy() -> None:
@@ -58,7 +58,7 @@ async def test_held_guest_is_shown_with_its_remedy() -> None:
     assert text(applied) == (
         "needs you: apm: no node has 24GiB of memory left; not creating it\n"
         "  remedy: lower spec.memory, or add a node\n"
-        "converged: 1/2 guests\n"
+        "1/2 guests match their manifests\n"
     )
 
 
@@ -79,7 +79,7 @@ async def test_repeated_failure_is_shown_with_the_message_of_pve() -> None:
     applied = await run(Script(results=[result(backing_off, history=history)]))
 
     assert applied.state is ApplyState.FAILED
-    assert text(applied) == "failed: web-1: no such disk\nconverged: 0/1 guests\n"
+    assert text(applied) == "failed: web-1: no such disk\n0/1 guests match their manifests\n"
 
 
 async def test_invalid_manifests_end_apply_at_once() -> None:
@@ -120,7 +120,7 @@ async def test_action_that_is_not_in_the_plan_file_is_not_done(tmp_path: Path) -
 
     assert (applied.state, script.cycles) == (ApplyState.HELD, 2)
     assert text(applied) == (
-        "not in the plan, so not done: start db (10002) on pve1\nconverged: 0/1 guests\n"
+        "not in the plan, so not done: start db (10002) on pve1\n0/1 guests match their manifests\n"
     )
 
 

@@ -1,6 +1,7 @@
 """``qlop dump``, ``dumps`` and ``restore-dump`` have the daemon do what a person agreed to."""
 
 import asyncio
+import io
 import json
 import os
 from datetime import timedelta
@@ -9,7 +10,13 @@ from pathlib import Path
 import pytest
 
 from qlop.cli import main, options
-from qlop.model.features.dumps import DumpTask, RestoreRequest, TableRequest, TakeRequest
+from qlop.model.features.dumps import (
+    CheckRequest,
+    DumpTask,
+    RestoreRequest,
+    TableRequest,
+    TakeRequest,
+)
 from qlop.model.ids import GuestName
 from qlop.ports import ErrorKind, PortError
 from tests.cli.daemon import served
@@ -85,13 +92,22 @@ def test_dumps_are_listed(tmp_path: Path, capsys: pytest.CaptureFixture[str]) ->
     assert len(json.loads(capsys.readouterr().out)) == 4
 
 
-def restored(home: Path, *arguments: str) -> RestoreRequest | None:
+class Keyboard(io.StringIO):
+    def isatty(self) -> bool:
+        return True
+
+
+def restored(home: Path, *arguments: str, typed: str = "") -> RestoreRequest | None:
     """Return what the daemon is asked for by a restoration into the guest db."""
     control = Obedient()
-    qlop(home, control, "restore-dump", *arguments, "--into", "db")
-    if not control.dump_requests:
+    with pytest.MonkeyPatch.context() as patch:
+        if typed:
+            patch.setattr("sys.stdin", Keyboard(f"{typed}\n"))
+        qlop(home, control, "restore-dump", *arguments, "--into", "db")
+    asked = [sent for sent, _ in control.dump_requests if not isinstance(sent, CheckRequest)]
+    if not asked:
         return None
-    ((request, _),) = control.dump_requests
+    (request,) = asked
     assert isinstance(request, RestoreRequest)
     return request
 
@@ -106,7 +122,7 @@ def test_newest_verified_dump_is_restored(
         databases=(("lis", "lis"),),
     )
 
-    assert restored(tmp_path, "old-lis", "--confirm", "db") == expected
+    assert restored(tmp_path, "old-lis", "--yes") == expected
     assert (
         "A newer dump exists, but it is not verified. To use it: --at " in capsys.readouterr().err
     )
@@ -132,7 +148,7 @@ def test_restore_that_leaves_a_newer_dump_out_unasked_does_not_end_with_0(tmp_pa
     ],
 )
 def test_time_is_that_of_the_site(tmp_path: Path, at: str, hours_ago: int) -> None:
-    request = restored(tmp_path, "lis", "--at", at, "--confirm", "db")
+    request = restored(tmp_path, "lis", "--at", at, "--yes")
 
     assert request is not None
     assert request.began_at == NOW - timedelta(hours=hours_ago)
@@ -141,7 +157,7 @@ def test_time_is_that_of_the_site(tmp_path: Path, at: str, hours_ago: int) -> No
 def test_before_the_first_dump_nothing_can_be_restored(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    assert restored(tmp_path, "lis", "--at", "2026-01-01 00:00", "--confirm", "db") is None
+    assert restored(tmp_path, "lis", "--at", "2026-01-01 00:00", "--yes") is None
     assert "There is no dump from 2026-01-01 00:00:00 WIB or before." in capsys.readouterr().err
 
 
@@ -149,15 +165,16 @@ def test_nothing_is_restored_without_the_name_of_the_guest(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert restored(tmp_path, "lis") is None
-    assert restored(tmp_path, "lis", "--confirm", "lis") is None
     assert "in a script, add --yes" in capsys.readouterr().err
+    assert restored(tmp_path, "lis", typed="lis") is None
+    assert restored(tmp_path, "lis", typed="db") is not None
 
 
 def test_database_is_replaced_only_with_its_name(tmp_path: Path) -> None:
     wanted = ("lis", "--database", "lis", "--as", "lis2", "--replace")
 
-    assert restored(tmp_path, *wanted, "--confirm", "db") is None
-    request = restored(tmp_path, *wanted, "--confirm", "lis2")
+    assert restored(tmp_path, *wanted, typed="db") is None
+    request = restored(tmp_path, *wanted, typed="lis2")
     assert request is not None
     assert (request.databases, request.replace) == ((("lis", "lis2"),), True)
 

@@ -13,7 +13,6 @@ from qlop.cli import main
         ("--all --node pve1", "name a guest, or use either"),
         ("--all --swap", "need the name of a guest"),
         ("--all --undo", "need the name of a guest"),
-        ("--all --yes-replace", "need the name of a guest"),
         ("--file /etc/hosts", "--file needs a guest"),
         *(
             (f"web --file /etc/hosts {option}", "--file needs a guest")
@@ -21,7 +20,6 @@ from qlop.cli import main
                 "--storage nas",
                 "--swap",
                 "--undo",
-                "--yes-replace",
                 "--no-wait",
                 "--reason x",
             )

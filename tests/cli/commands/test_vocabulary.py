@@ -13,6 +13,7 @@ from qlop.features.drain.run.maintenance_file import MaintenanceFile
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.orders import orders as kind
+from qlop.model.orders.orders import EVERYTHING, BreakGlass, Scope, ScopeKind, Undelete
 from tests.cli.test_order_options import (
     STATUS,
     _no_settings,  # noqa: F401 - a fixture
@@ -49,25 +50,24 @@ def qlop(tmp_path, words, status=SITE):
 
 
 @pytest.mark.parametrize(
-    ("old", "new"),
+    ("words", "scope"),
     [
-        ("acknowledge ab12cd34", "approve ab12cd34"),
-        (f"break-glass web {FIRE}", f"approve web --emergency {FIRE}"),
-        (f"break-glass --service web {FIRE}", f"approve service/web --emergency {FIRE}"),
-        (f"break-glass --all {FIRE}", f"approve --all --emergency {FIRE}"),
-        (f"break-glass --node pve1 {FIRE}", f"approve --node pve1 --emergency {FIRE}"),
-        ("approve web-1 --at 2100-01-01T08:00Z", "approve web-1 --from 2100-01-01T08:00Z"),
-        ("freeze --for 2h", "suspend --all --for 2h"),
-        ("undelete old-1", "keep old"),
-        ("undelete old-1", "recovery keep old-1"),
+        ("web-1", Scope(kind=ScopeKind.GUEST, name="web-1")),
+        ("web", Scope(kind=ScopeKind.SERVICE, name="web")),
+        ("service/web", Scope(kind=ScopeKind.SERVICE, name="web")),
+        ("--node pve1", Scope(kind=ScopeKind.NODE, name="pve1")),
+        ("--all", EVERYTHING),
     ],
 )
-def test_new_form_gives_the_order_of_the_old_one(tmp_path, old, new):
-    assert (qlop(tmp_path, old), qlop(tmp_path, new)) == (0, 0)
+def test_emergency_covers_what_is_named(tmp_path, words, scope):
+    assert qlop(tmp_path, f"approve {words} --emergency {FIRE}") == 0
+    assert [(type(order), order.scope) for order in recorded(tmp_path)] == [(BreakGlass, scope)]
 
-    first, second = recorded(tmp_path)
-    assert replace(second, id=first.id, at=first.at, until=first.until) == first
-    assert abs(second.until - first.until) <= second.at - first.at
+
+@pytest.mark.parametrize("words", ["keep old", "recovery keep old-1"])
+def test_removed_guest_is_kept_by_its_name_or_its_service(tmp_path, words):
+    assert qlop(tmp_path, words) == 0
+    assert [(type(order), order.name) for order in recorded(tmp_path)] == [(Undelete, "old-1")]
 
 
 @pytest.mark.parametrize(
@@ -196,15 +196,14 @@ def test_name_means_no_finished_order_and_no_rename(tmp_path):
     assert {order.id for order in active_orders()} == {"1", "2"}
 
 
-def test_revoke_of_a_node_ends_its_drain_like_undrain(tmp_path, capsys):
-    kinds = []
-    for command in ("undrain", "revoke"):
-        qlop(tmp_path, "drain pve1 --no-wait")
-        capsys.readouterr()
-        assert qlop(tmp_path, f"{command} pve1 --stay --no-wait --json") == 0
-        kinds.append([order["kind"] for order in json.loads(capsys.readouterr().out)])
+def test_revoke_of_a_node_ends_its_drain(tmp_path, capsys):
+    qlop(tmp_path, "drain pve1 --no-wait")
+    capsys.readouterr()
 
-    assert kinds == [["cancel-return", "revoke"]] * 2
+    assert qlop(tmp_path, "revoke pve1 --stay --no-wait --json") == 0
+
+    kinds = [order["kind"] for order in json.loads(capsys.readouterr().out)]
+    assert kinds == ["cancel-return", "revoke"]
     assert active_orders().drains == ()
 
 
@@ -235,14 +234,6 @@ def test_service_with_one_guest_means_this_guest(tmp_path, capsys):
     qlop(tmp_path, "output lab")
 
     assert "No output of a guest lab-1" in capsys.readouterr().err
-
-
-def test_healing_is_heal_report(tmp_path, capsys):
-    results = [
-        (qlop(tmp_path, words), capsys.readouterr()) for words in ("heal report", "healing")
-    ]
-
-    assert results[0] == results[1]
 
 
 @pytest.mark.parametrize(

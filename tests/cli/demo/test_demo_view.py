@@ -60,7 +60,7 @@ def demo_status() -> DemoStatus:
 def test_status_has_a_headline_and_a_running_guest() -> None:
     found = demo_status()
 
-    assert found.headline == "converged: 1/4 guests"
+    assert found.headline == "1/4 guests match their manifests"
     assert not found.is_converged
     assert found.is_acting
     assert found.running_vmid == 10002
@@ -92,7 +92,7 @@ def test_temporary_vm_is_not_counted_and_not_offered_for_accidents(name, verdict
     found = demo_view.parse_status(reply(status.status_document(building)))
 
     assert found is not None
-    assert (found.headline, found.running_vmid) == ("converged: 1/4 guests", 10002)
+    assert (found.headline, found.running_vmid) == ("1/4 guests match their manifests", 10002)
     assert (building.ready, building.wanted) == (1, 4)
 
 

@@ -50,7 +50,7 @@ def site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Site]:
 
 
 def written(site: Site, *options: str) -> dict[str, str]:
-    result = site.qlop("docs", *options)
+    result = site.qlop("handbook", *options)
     assert result.returncode == 0, result.stderr
     return {path.name: path.read_text() for path in Path("handbook").iterdir()}
 
@@ -119,12 +119,12 @@ def test_only_generated_files_are_replaced_or_removed(site: Site) -> None:
     Path("handbook/runbook-fire.md").write_text("Ours.")
     site.declare(DB)
 
-    assert site.qlop("docs", "--check").returncode == 2
+    assert site.qlop("handbook", "--check").returncode == 2
     assert Path("handbook/runbook-web.md").exists()
     assert before.keys() - written(site).keys() == {"runbook-web.md", "dependencies.svg"}
 
     site.declare(DB, service("fire"))
-    assert "was not written by `qlop handbook`" in site.qlop("docs").stderr
+    assert "was not written by `qlop handbook`" in site.qlop("handbook").stderr
     assert Path("handbook/runbook-fire.md").read_text() == "Ours."
 
 
@@ -132,7 +132,7 @@ def test_only_generated_files_are_replaced_or_removed(site: Site) -> None:
 def test_nothing_is_written_from_partial_knowledge(site: Site, accident: str) -> None:
     site.do(accident)
 
-    assert "the handbook was not written" in site.qlop("docs").stderr
+    assert "the handbook was not written" in site.qlop("handbook").stderr
     assert not Path("handbook").exists()
 
 

@@ -86,11 +86,6 @@ def test_all_leaves_out_what_needs_its_own_word():
         assert why in note
 
 
-def test_all_needs_a_daemon_that_says_what_is_undone():
-    with pytest.raises(CommandError, match="too old"):
-        approving.routine_actions(waiting({"id": "aaaa11", "summary": "web"}))
-
-
 def test_only_named_requests_and_fuses_are_taken_from_the_foresight():
     later = {"fingerprint": "eeee"}
     foresight = {"asks": [ONE, TWO], "fuses": [FUSE], "expected_fuses": [later]}
@@ -227,10 +222,10 @@ def test_undo_means_only_the_changes_by_hand_of_a_guest_and_around_it():
         undoing.requests_named(waiting(ONE), "web", "web")
 
 
-def test_request_of_an_older_daemon_is_shown_by_its_summary(capsys):
-    approval_review.show(parsed(LOSS, {**ONE, "text": ["first", "second"]}), as_json=False)
+def test_request_is_shown_by_its_text(capsys):
+    approval_review.show(parsed({**ONE, "text": ["first", "second"]}), as_json=False)
 
-    assert capsys.readouterr().out.splitlines() == ["web-2  [data-loss]", "first", "second"]
+    assert capsys.readouterr().out.splitlines() == ["first", "second"]
 
 
 def test_name_of_a_guest_means_its_change_else_its_move_else_its_mount():

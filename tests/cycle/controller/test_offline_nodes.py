@@ -1,7 +1,6 @@
 """The journal keeps since when a node is offline, and how old the replicas of its guests are."""
 
 import asyncio
-import json
 from dataclasses import replace
 from datetime import timedelta
 
@@ -98,13 +97,12 @@ def test_node_is_not_called_offline_without_a_quorum(day):
     assert recorded(calm, calm, changed(dead, complete=False, quorate=Known(value=False))) == []
 
 
-def test_compaction_keeps_the_last_record_of_each_node_in_the_old_format():
+def test_compaction_keeps_the_last_record_of_each_node():
     copy = LastCopy(vmid=100, target="pve1", synced_at=BEGAN)
     two, three = (OfflineNode(node=one, since=BEGAN, copies=(copy,)) for one in ("pve2", "pve3"))
     news = ({"offline": two}, {"offline": three}, {"no_longer_offline": "pve2"})
     lines = [encode(GuestsSeen(at=BEGAN, **one)) for one in news]
     records = [*map(decode, lines)]
 
-    assert {json.loads(one)["format"] for one in lines} == {3}
     assert forgettable(records, BEGAN + timedelta(days=90)) == {0}
     assert fold(records[1:]).offline_nodes == {"pve3": three}

@@ -47,7 +47,7 @@ def test_request_is_refused(tmp_path, right, watches, bodies, code):
         assert {session.post(f"{address}keep", json=body).status_code for body in bodies} == {code}
 
 
-def test_form_of_earlier_releases_keeps_the_edit_that_was_seen(tmp_path):
+def test_token_keeps_only_the_edit_that_was_seen(tmp_path):
     (tmp_path / "ani").write_text(line_of("word", Right.OPERATE))
     asked = []
 
@@ -61,8 +61,9 @@ def test_form_of_earlier_releases_keeps_the_edit_that_was_seen(tmp_path):
         session.trust_env = False
         session.headers["Authorization"] = "Bearer word"
 
-        unseen = session.post(f"{address}page/keep", json={"name": "db"})
-        seen = session.post(f"{address}page/keep", json={"name": "db", "seen": "1"})
+        sent = {"keep": "db", "write": True, "reason": ""}
+        unseen = session.post(f"{address}keep", json=sent | {"seen": ""})
+        seen = session.post(f"{address}keep", json=sent | {"seen": "1"})
 
     assert (unseen.status_code, seen.status_code) == (400, 200)
     assert asked == [("db", Wishes(), Consent(by="ani", seen="1"))]

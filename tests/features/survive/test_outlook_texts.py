@@ -74,12 +74,11 @@ def test_status_lists_all_problems_first_and_few_other_guests():
     ("lost_s", "text"),
     [(61, "at most 1m1s of data"), (0, "no stored data"), (None, "an unknown amount of data")],
 )
-def test_failover_has_upper_bounds_and_needs_no_new_journal_format(lost_s, text):
+def test_failover_has_upper_bounds_and_is_stored(lost_s, text):
     record = GuestsSeen(at=NOW, failover=replace(FAILOVER, lost_s=lost_s))
 
     assert outlook.failover_text(record.failover).endswith(f"at most 2m50s, and lost {text}")
     assert record_json.decode(record_json.encode(record)) == record
-    assert record_json.encode(record).startswith('{"format":3,')
 
 
 def test_late_copy_is_reported_at_once_and_ends_only_when_the_guest_is_ready():

@@ -344,7 +344,7 @@ def missing_pool(stage: Stage, names: Names) -> None:
     stage.await_alarms()
     stage.site.type(f"qlop suspend {names[0]} --for 1h --reason vendor")
     stage.wait(300)
-    stage.site.type(f"qlop resume {names[0]}")
+    stage.site.type(f"qlop revoke {names[0]}")
     stage.truth.stated.remove((Fault.MISSING_POOL, names[0]))
     stage.site.add(names[0], "pool: null")
 

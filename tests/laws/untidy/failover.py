@@ -175,7 +175,7 @@ class _Work:
         self._follow()
         at_home = (guest.config for guest in site.world.guests.values() if guest.node == VICTIM)
         self.placed.update(config.get("name") or config["hostname"] for config in at_home)
-        site.command(f"qlop undrain {node} --no-wait")
+        site.command(f"qlop revoke {node} --no-wait")
         site.do(f"node {node} maintenance off")
         self._follow()
 

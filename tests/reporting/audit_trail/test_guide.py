@@ -147,7 +147,7 @@ def test_commands_without_a_daemon_are_recorded_without_secrets(home: Path) -> N
         }
         site.declare(service("web", cloudInit="{storage: nas, password: {localSecret: admin}}"))
         assert site.qlop("apply").returncode == 0
-        assert site.qlop("freeze", "--for", "1h", "--reason", "visit").returncode == 0
+        assert site.qlop("suspend", "--all", "--for", "1h", "--reason", "visit").returncode == 0
         Trail(socket).write("long", {"texts": ['\n"\U0001f3e5' * 300] * 50})
         wait_until(lambda: "shortened" in str(received(home)), why=lambda: received(home))
 

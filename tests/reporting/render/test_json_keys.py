@@ -18,8 +18,7 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders.orders import Order
 from qlop.model.plan.preview import AdoptionPreview
 from qlop.model.status.status import Status
-from qlop.model.text.json_value import fields_by_key, json_value
-from tests import builders as b
+from qlop.model.text.json_value import fields_by_key
 from tests.reporting.render import golden
 
 FILE = "json-keys.txt"
@@ -68,12 +67,3 @@ def test_no_key_is_removed() -> None:
 
     assert published - found == set(), "keep the key in json_keys.py, as key=field"
     golden.check(FILE, "".join(f"{path} {' '.join(keys)}\n" for path, keys in by_path.items()))
-
-
-def test_former_key_has_the_value_of_the_new_one() -> None:
-    mark = b.mark()
-
-    document = json_value(mark)
-
-    assert isinstance(document, dict)
-    assert document["witness"] == document["hardware_id"] == mark.hardware_id

@@ -316,13 +316,12 @@ def test_password_in_the_notes_is_not_recorded(undoing):
     assert not any(b"hunter2" in content for content in undoing.journal().values())
 
 
-def test_record_of_an_older_journal_opens_and_a_new_one_keeps_its_format():
+def test_record_of_an_older_journal_opens():
     old = '{"format":3,"record":"guests-seen","at":"2026-03-02T08:00:00Z","gone":[100]}'
 
     record = record_json.decode(old)
 
     assert record == GuestsSeen(at=record.at, gone=(100,))
-    assert json.loads(record_json.encode(record))["format"] == 3
 
 
 def test_start_soon_after_an_undone_stop_is_no_second_stop(undoing):

@@ -6,14 +6,11 @@ from dataclasses import replace
 from pvesim.core.call import Call, Handlers, check_lock, write
 from pvesim.core.engine import guest_lock
 from pvesim.core.state import Task, Volume, Worker
-from pvesim.guests import disk_moves, drives, option_rules
+from pvesim.guests import drives, option_rules
 from pvesim.messages import ApiError, TaskError
 from pvesim.outside import Json
 from pvesim.qemu import options as qemu_options
 from pvesim.storage import volumes
-
-move = disk_moves.move
-"""A released name of this function, which other programs may import."""
 
 
 def resize_vm(call: Call) -> Json:

@@ -16,9 +16,6 @@ from pvesim.outside import Json
 from pvesim.qemu.config import split_list
 from pvesim.storage import thin_pools
 
-disks = node_disks.listing
-"""A released name of this function, which other programs may import."""
-
 
 def nodes(call: Call) -> Json:
     """Answer ``GET /nodes``."""

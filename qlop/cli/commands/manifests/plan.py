@@ -56,14 +56,12 @@ FailOnRemoval = Annotated[
         show_default=False,
     ),
 ]
-ShortRevision = Annotated[str, typer.Option("-r", hidden=True)]
 
 
 def plan(
     directory: options.Directory = None,
     *,
     revision: Revision = "",
-    short_revision: ShortRevision = "",
     strict: Strict = False,
     fail_on_removal: FailOnRemoval = None,
     markdown: options.Markdown = False,
@@ -82,7 +80,6 @@ def plan(
 
     Exit codes: 0 nothing to do, 2 changes, 1 error, 3 refused by --strict or --fail-on-removal.
     """
-    revision = revision or short_revision
     show = partial(daemon_plan.show, as_json=as_json, markdown=markdown, strict=strict)
     if remote.url is not None:
         find_daemon.refuse_with_url({"DIRECTORY": directory, "--out": out})

@@ -14,7 +14,7 @@ from qlop.adapters.settings.settings import Settings
 from qlop.cli import options, order_options, read_cluster, terminal
 from qlop.cli.commands.features.drain import drain
 from qlop.cli.commands.moving_in import permission, records
-from qlop.cli.order_options import Confirm, OrderOptions
+from qlop.cli.order_options import OrderOptions
 from qlop.cli.terminal import CommandError
 from qlop.model import units
 from qlop.model.guest.guest import Power
@@ -129,7 +129,6 @@ class CopyOptions:
         bool, typer.Option("--dry-run", help="Check both machines, and change nothing.")
     ] = False
     yes: options.Yes = False
-    confirm: Confirm = None
 
 
 def copy_server(
@@ -166,7 +165,7 @@ def copy_server(
             connections=connections,
             say=say,
             warn=terminal.show_note,
-            confirm=partial(permission.confirm, service, given=chosen.confirm, yes=chosen.yes),
+            confirm=partial(permission.confirm, service, yes=chosen.yes),
             read=partial(drain.read_with, [], given),
             is_off=partial(is_off, settings),
             save=file.save,

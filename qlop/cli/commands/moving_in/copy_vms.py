@@ -18,7 +18,7 @@ from qlop.adapters.settings.settings import Settings
 from qlop.cli import options, read_cluster
 from qlop.cli.commands.moving_in import permission, records
 from qlop.cli.commands.moving_in.copy_server import say
-from qlop.cli.order_options import Confirm, OrderOptions
+from qlop.cli.order_options import OrderOptions
 from qlop.cli.terminal import CommandError
 from qlop.cycle.controller.cycle import CycleResult
 from qlop.cycle.controller.prediction.preview import problem_of
@@ -76,7 +76,6 @@ class VmOptions:
         bool, typer.Option("--dry-run", help="Check both clusters, and change nothing.")
     ] = False
     yes: options.Yes = False
-    confirm: Confirm = None
 
 
 def copy_vms(url: Url, vms: Vms, *, chosen: VmOptions, given: OrderOptions) -> int:
@@ -163,11 +162,9 @@ async def _carry_out(
         return []
     run.check_allowed()
     if chosen.undo:
-        permission.confirm(
-            "undo", "go back to the old VMs, with their old data", chosen.confirm, yes=chosen.yes
-        )
+        permission.confirm("undo", "go back to the old VMs, with their old data", yes=chosen.yes)
         return await run.undo(work)
-    permission.confirm("copy", "shut these VMs down and copy them", chosen.confirm, yes=chosen.yes)
+    permission.confirm("copy", "shut these VMs down and copy them", yes=chosen.yes)
     return await run.copy(work)
 
 

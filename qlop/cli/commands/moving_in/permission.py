@@ -31,9 +31,9 @@ def check_no_freeze(given: OrderOptions) -> None:
         )
 
 
-def confirm(word: str, purpose: str, given: str | None, *, yes: bool) -> None:
-    """Raise ``CommandError`` unless the person types ``word``, or has agreed with an option."""
-    if yes or given == word:
+def confirm(word: str, purpose: str, *, yes: bool) -> None:
+    """Raise ``CommandError`` unless the person types ``word``, or has agreed with ``--yes``."""
+    if yes:
         return
     with terminal.immediate_interrupt():
         if not terminal.is_confirmed(word, f"To {purpose}, type {word}", flag="--yes"):

@@ -146,9 +146,7 @@ def show(requests: Iterable[Request], *, as_json: bool) -> None:
 
 
 def _without_hints(request: Request) -> list[str]:
-    """Return the description of a request. An older daemon sends only the summary."""
-    lines = request.lines or [f"{request.summary}  [{request.impact}]"]
-    return [text for text in lines if not text.startswith(_HINT)]
+    return [text for text in request.lines if not text.startswith(_HINT)]
 
 
 def _hints(request: Request) -> list[str]:

@@ -44,7 +44,6 @@ From = Annotated[
         " approval then lasts for an hour, unless you give --for or --until.",
     ),
 ]
-OldFrom = Annotated[str | None, typer.Option("--at", help=arguments.HELP, hidden=True)]
 InWindow = Annotated[
     str | None,
     typer.Option(
@@ -75,9 +74,6 @@ Names = Annotated[
         help="The guest or service whose change waits. You can also give the id of an"
         " action or the fingerprint of a fuse.",
     ),
-]
-Fingerprint = Annotated[
-    str, typer.Argument(help="The fingerprint that the message of the fuse shows.")
 ]
 
 
@@ -110,19 +106,17 @@ class EmergencyOptions:
 
 @value_class
 class When:
-    """When an approval is valid. ``option`` is the flag that has given ``since``."""
+    """When an approval is valid."""
 
     since: str | None
     window: str | None
     end: EndOptions
-    option: str = "--from"
 
 
 def approve(
     names: Names = None,
     *,
     since: From = None,
-    at: OldFrom = None,
     window: InWindow = None,
     refuse: Refuse = False,
     yes: options.Yes = False,
@@ -147,7 +141,6 @@ def approve(
     would trip a fuse, the command says so, and one answer covers both. If you approve changes for
     later, the command asks about their number at once, and the fuse does not ask again.
     """
-    option, since = ("--from", since) if at is None else ("--at", at)
     if refuse:
         is_alone = (since, window, urgent) == (None, None, EmergencyOptions())
         refusals = _refusals(names or [], end, given, is_alone=is_alone)
@@ -162,7 +155,7 @@ def approve(
         raise typer.BadParameter(
             "name what to approve, or use --all: `qlop status` lists what waits"
         )
-    when = When(since=since, window=window, end=end, option=option)
+    when = When(since=since, window=window, end=end)
     return give(names or [], when, given, yes=yes, as_json=as_json, pass_fuse=pass_fuse)
 
 
@@ -180,7 +173,7 @@ def give(
     since, window, end = when.since, when.window, when.end
     if window is not None and (since or end != EndOptions()):
         raise typer.BadParameter("--window sets the beginning and the end: remove the other times")
-    begin = order_options.start_of(when.option, since)
+    begin = order_options.start_of("--from", since)
     lasts = FROM_FOR if since else APPROVED_FOR
     order_options.end_of(
         end, begin or datetime.now(UTC), default=lasts
@@ -299,10 +292,14 @@ def _emergency(
     node, everything = urgent.node, urgent.everything
     if len(names) + (node is not None) + everything != 1:
         raise typer.BadParameter("--emergency needs exactly one of NAME, --node and --all")
-    name = names[0] if names else None
-    return break_glass(
-        name, node=node, everything=everything, end=end, given=given, as_json=as_json
-    )
+    head = order_options.head(given, end)
+    scope = EVERYTHING
+    if not everything:
+        name = names[0] if names else None
+        scope = suspend.scope_of(
+            order_options.read_state(given), name=name, service=None, node=node
+        )
+    return order_options.give([BreakGlass(**head, scope=scope)], given, as_json=as_json)
 
 
 def _fuse(state: State, name: str, *, is_for_later: bool) -> WaitingFuse | None:
@@ -330,50 +327,6 @@ def _acknowledgement(fuse: WaitingFuse, end: EndOptions, given: OrderOptions) ->
         actions=fuse.actions,
         services=fuse.services,
     )
-
-
-def acknowledge(
-    fingerprint: Fingerprint,
-    *,
-    end: EndOptions,
-    given: OrderOptions,
-    as_json: options.Json = False,
-) -> int:
-    """Allow exactly the changes that a fuse has held."""
-    order_options.require_plan(given)
-    fuses = order_options.read_state(given).fuses
-    fuse = next((fuse for fuse in fuses if fuse.fingerprint == fingerprint), None)
-    if fuse is None:
-        listed = ", ".join(f"{fuse.fingerprint}: {fuse.message}" for fuse in fuses)
-        raise CommandError(
-            f"no fuse with the fingerprint {fingerprint} holds a plan",
-            f"fuses that hold a plan: {listed or 'none'}",
-        )
-    return order_options.give([_acknowledgement(fuse, end, given)], given, as_json=as_json)
-
-
-def break_glass(
-    name: suspend.Name = None,
-    *,
-    service: suspend.Service = None,
-    node: suspend.Node = None,
-    everything: suspend.All = False,
-    end: EndOptions,
-    given: OrderOptions,
-    as_json: options.Json = False,
-) -> int:
-    """Emergency: ignore windows, approvals and fuses for some time.
-
-    A reason is required. It is recorded.
-    """
-    head = order_options.head(given, end)
-    if everything and (name or service or node):
-        raise typer.BadParameter(suspend.REMOVE_THE_NAME)
-    scope = EVERYTHING
-    if not everything:
-        state = order_options.read_state(given)
-        scope = suspend.scope_of(state, name=name, service=service, node=node)
-    return order_options.give([BreakGlass(**head, scope=scope)], given, as_json=as_json)
 
 
 def _opening(windows: Iterable[Mapping[str, Plain]], name: str) -> tuple[datetime, datetime]:

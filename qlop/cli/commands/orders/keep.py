@@ -15,14 +15,6 @@ from qlop.model.orders.orders import Undelete
 UNDELETED_FOR = timedelta(days=7)
 """How long the guest is kept by default. Its manifest should be restored within this time."""
 
-Names = Annotated[
-    list[str],
-    typer.Argument(
-        metavar="NAME",
-        help="Guests that `qlop status` says will be deleted, or their service.",
-    ),
-]
-
 
 Kept = Annotated[
     list[str] | None,
@@ -70,17 +62,6 @@ def keep(
     from qlop.cli.ownership import keep_changes  # It is slow to import.
 
     return keep_changes.run(names or [], how, given, as_json=as_json)
-
-
-def undelete(
-    names: Names, *, end: EndOptions, given: OrderOptions, as_json: options.Json = False
-) -> int:
-    """Cancel the removal of guests and start them again.
-
-    By default, qlop keeps the guests for a week. Put their manifests back within that time.
-    """
-    orders = _orders(order_options.read_state(given), names, end, given)
-    return order_options.give(orders, given, as_json=as_json)
 
 
 def _orders(

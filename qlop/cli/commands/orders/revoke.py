@@ -34,10 +34,6 @@ Names = Annotated[
 All = Annotated[
     bool, typer.Option("--all", help="End `qlop suspend --all`, if no other order is in force.")
 ]
-Suspension = Annotated[
-    str | None,
-    typer.Argument(help="The id of the order, or what it applies to.", show_default=False),
-]
 
 
 def revoke(
@@ -237,27 +233,6 @@ def _only_freezes(listed: Sequence[Order], given: OrderOptions) -> Sequence[Orde
             return of_everything
         raise CommandError("`qlop suspend --all` is not in force", revoking.in_force_text(listed))
     return revoking.only_freezes(active, order_options.state_if_possible(given))
-
-
-def resume(which: Suspension = None, *, given: OrderOptions, as_json: options.Json = False) -> int:
-    """End a suspension now. The name can be omitted if there is only one."""
-    active = order_options.active_orders(given).suspensions
-    if which and not any(which in {order.id, order.scope.name} for order in active):
-        which = arguments.if_possible(which, given.config, given.overrides)
-    chosen = [order for order in active if which in {None, order.id, order.scope.name}]
-    if not chosen or (which is None and len(chosen) > 1):
-        raise CommandError(
-            f"which suspension? {which or ''}".rstrip(), revoking.in_force_text(active)
-        )
-    return _revoke(chosen, given, as_json=as_json)
-
-
-def thaw(*, given: OrderOptions, as_json: options.Json = False) -> int:
-    """End all freezes now."""
-    freezes = order_options.active_orders(given).freezes
-    if not freezes:
-        raise CommandError("nothing is frozen")
-    return _revoke(freezes, given, as_json=as_json)
 
 
 def _revoke(orders: Sequence[Order], given: OrderOptions, *, as_json: bool) -> int:

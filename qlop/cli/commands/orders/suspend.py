@@ -20,8 +20,6 @@ from qlop.model.orders.silence import suspended_scope
 from qlop.model.orders.silence_targets import Known, Target
 from qlop.model.subject import SubjectKind, parse_subject
 
-REMOVE_THE_NAME = "--all covers everything: remove the name"
-
 Name = Annotated[
     str | None, typer.Argument(help="A guest, a service, or `node/NAME`.", show_default=False)
 ]
@@ -62,7 +60,7 @@ def suspend(
     `qlop revoke NAME`. To end a freeze, run `qlop revoke freeze`.
     """
     if everything and (name or service or node or tags):
-        raise typer.BadParameter(REMOVE_THE_NAME)
+        raise typer.BadParameter("--all covers everything: remove the name")
     if tags and (name or service or node):
         raise typer.BadParameter("give either a name or --tag")
     since = order_options.start_of("--from", start)
@@ -95,12 +93,6 @@ def suspend(
     show_later_ends(orders, given)
     show_way_to_end(suspensions)
     return by_tag.exit_code(exit_code, is_whole=is_whole)
-
-
-def freeze(*, end: EndOptions, given: OrderOptions, as_json: options.Json = False) -> int:
-    """Stop all changes for some time. Running actions and monitoring continue."""
-    order = Freeze(**order_options.head(given, end))
-    return order_options.give([order], given, as_json=as_json)
 
 
 def scope_of(state: State, *, name: str | None, service: str | None, node: str | None) -> Scope:

@@ -36,7 +36,6 @@ IgnoresUnreadable = Annotated[
         " guest may then delete those backups.",
     ),
 ]
-OldYes = Annotated[bool, typer.Option("--yes-build-empty", hidden=True)]
 
 
 def recreate(
@@ -44,7 +43,6 @@ def recreate(
     *,
     ignores_unreadable: IgnoresUnreadable = False,
     yes: options.Yes = False,
-    build_empty: OldYes = False,
     wait: follow_order.Wait = True,
     end: EndOptions,
     given: OrderOptions,
@@ -73,7 +71,7 @@ def recreate(
     terminal.show_on_stderr([line(held.message), line(held.remedy)])
     terminal.show_on_stderr(new_identity.vmid_of_new_guest(result.inputs, want))
     terminal.show_on_stderr([line(Span(loss.warning, Tone.WARN))])
-    if not (yes or build_empty) and not terminal.is_confirmed(
+    if not (yes) and not terminal.is_confirmed(
         name, f"Type {name} to {loss.question}", flag="--yes"
     ):
         raise CommandError("Nothing was changed.")
@@ -90,7 +88,7 @@ def recreate(
 
 def _read(settings: Settings, typed: str) -> tuple[CycleResult, DesiredGuest, Held]:
     """Return the cluster, a missing guest, and its hold. That may be the hold of an earlier order."""
-    result, _ = read_cluster.read(settings, new_identity.QUESTIONS)
+    result, _ = read_cluster.read(settings, new_identity.QUESTIONS, names=[typed])
     if problem := problem_of(result):
         raise CommandError(
             f"{typed} can't be recreated now: {problem}",

@@ -60,7 +60,6 @@ Undo = Annotated[
         " last new version of its template.",
     ),
 ]
-OldYes = Annotated[bool, typer.Option("--yes-replace", hidden=True)]
 
 
 @value_class
@@ -89,7 +88,6 @@ def restore(
     storage: Storage = "",
     swap: Swap = False,
     undo: Undo = False,
-    old_yes: OldYes = False,
     wait: follow_order.Wait = True,
     files: FileOptions,
     flags: SiteOptions,
@@ -110,11 +108,11 @@ def restore(
     """
     flags.check_node_options()
     if files != FileOptions():
-        has_guest_options = any((storage, swap, undo, old_yes, not wait, given.reason))
+        has_guest_options = any((storage, swap, undo, not wait, given.reason))
         name = guest_for_files(name, flags, has_others=has_guest_options)
         return restore_file(name, files, given, at=at, site=flags, as_json=as_json)
 
-    _check_name(name, flags, is_needed=swap or undo or old_yes)
+    _check_name(name, flags, is_needed=swap or undo)
     if name is None:
         return restore_site(flags, given, at=at, storage=storage, wait=wait, as_json=as_json)
 
@@ -127,7 +125,7 @@ def restore(
         wants_dumps=flags.dumps,
         ignores_unreadable=flags.ignores_unreadable,
         ignores_disk_size=flags.ignores_disk_size,
-        is_confirmed=flags.yes or old_yes,
+        is_confirmed=flags.yes,
         is_dry_run=flags.dry_run,
         wait=wait,
         as_json=as_json,
@@ -145,7 +143,7 @@ def restore(
 def _undo(settings: Settings, guest: GuestName, asked: _GuestOptions, given: OrderOptions) -> int:
     """Bring back the guest that was replaced, and return the exit code."""
     head = order_options.head(given, default=ORDERED_FOR)
-    cycle, _ = read_cluster.read(settings, new_identity.QUESTIONS)
+    cycle, _ = read_cluster.read(settings, new_identity.QUESTIONS, names=[guest])
     chosen_backup.check(cycle, guest)
     want = restore_orders.wanted_guest(cycle, guest)
     order = restore_orders.undo_restore(head, cycle, want)

@@ -30,8 +30,8 @@ class Update(BaseModel):
     process: str
     tokens: tuple[str, str]
     batches: dict[str, Batch]
-    state: dict[str, str] | None = None
-    """The changed state files. Versions up to 1.4 do not send this."""
+    state: dict[str, str] = Field(default_factory=dict)
+    """The changed state files."""
 
 
 class Receipt(BaseModel):
@@ -39,10 +39,10 @@ class Receipt(BaseModel):
 
     positions: dict[str, str] = Field(default_factory=dict)
     problem: str = ""
-    has_manifests: bool = True
-    """It has fetched a commit. Versions before 1.4 do not send this."""
+    has_manifests: bool = False
+    """It has fetched a commit."""
     state: dict[str, str] | None = None
-    """The digests of its state files. Versions up to 1.4 do not send this."""
+    """The digests of its state files. None if it has not stored the update."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -172,9 +172,7 @@ def instead_of_replacing(database: str) -> str:
 
 
 def small_in(dump: Mapping[str, Plain]) -> dict[str, str]:
-    """Return the small databases of a listed dump. An older daemon judges only the whole dump."""
-    found = {
+    """Return the small databases of a listed dump."""
+    return {
         str(one["name"]): str(one["reason"]) for one in documents_in(dump.get("small_databases"))
     }
-    whole = texts_in(dump.get("databases")) if dump.get("small") else []
-    return found or dict.fromkeys(whole, str(dump.get("small")))

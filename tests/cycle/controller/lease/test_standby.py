@@ -185,10 +185,6 @@ async def test_warning_stays_while_a_failed_fetch_is_tried_again(tmp_path, git_s
         assert first.standby.findings() == ()
 
 
-def test_standby_of_an_older_version_is_not_said_to_lack_the_manifests():
-    assert Receipt.model_validate_json('{"positions": {}, "problem": ""}').has_manifests
-
-
 async def test_deleted_journal_comes_back_from_the_standby(tmp_path: Path) -> None:
     async with both(tmp_path) as (first, second), first.running():
         first.settings.journal.unlink()

@@ -73,7 +73,7 @@ def test_standby_continues_with_journal_orders_and_commit(tmp_path: Path, guide:
                 "forced takeover is not needed"
                 in run(two, *guide.take("take-over").split()[2:]).stderr
             )
-            assert run(one, "freeze", "--for", "1h").returncode == 0
+            assert run(one, "suspend", "--all", "--for", "1h").returncode == 0
             site.delete(10011)
             site.do("guest 10010 crash")
             site.cluster.changes.clear()
@@ -82,8 +82,8 @@ def test_standby_continues_with_journal_orders_and_commit(tmp_path: Path, guide:
             wait_until(lambda: '"frozen"' in second.get("/status")[1], why=second.log)
             assert [Path(one.path).name for one in site.cluster.changes] == ["daemon", "standby"]
             assert "app" in run(two, "history").stdout
-            assert "active daemon" in run(one, "thaw").stderr
-            assert run(two, "thaw").returncode == 0
+            assert "active daemon" in run(one, "revoke", "freeze").stderr
+            assert run(two, "revoke", "freeze").returncode == 0
             wait_until(lambda: site.cluster.files()[10_010][2], why=second.log)
             wait_until(
                 lambda: "does not create a new, empty one" in second.get("/status")[1],

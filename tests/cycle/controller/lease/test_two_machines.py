@@ -55,7 +55,7 @@ def test_only_the_holder_changes_guests(tmp_path: Path) -> None:
             site.declare(service("app", onBoot="false"))
             wait_until(lambda: "standby" in first.get("/readyz")[1], why=first.log)
             assert first.metric("qlop_leading") == 0
-            freeze = site.qlop("freeze", "--for", "1h", "--reason", "test")
+            freeze = site.qlop("suspend", "--all", "--for", "1h", "--reason", "test")
             assert "Send orders to the active daemon" in freeze.stderr
             first.terminate()
         assert (site.cluster.changes, lease_text(site.cluster)) == ([], "held by another")

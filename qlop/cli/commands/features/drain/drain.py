@@ -96,12 +96,12 @@ def drain(
         raise typer.BadParameter("--allow-restarts approves while it waits: leave out --no-wait")
     order = _new_drain(checked_node(node, given), given)
     if include_unmanaged:
-        inputs, plan = asyncio.run(read_with([], given))
+        inputs, plan = asyncio.run(read_with([], given, [order.node]))
         order = replace(order, unmanaged=unmanaged_on(order.node, inputs, plan))
         if order.unmanaged and not dry_run and not is_confirmed(inputs, order.unmanaged, yes=yes):
             return options.ERROR
     if dry_run:
-        inputs, plan = asyncio.run(read_with([order], given))
+        inputs, plan = asyncio.run(read_with([order], given, [order.node]))
         (found,) = (planned for planned in plan.drains if planned.node == node)
         later = f"Start the drain first: `qlop drain {node}`. It shows how to approve this move."
         found = without_approval_ids(found, later)
@@ -132,18 +132,8 @@ def drain(
     return options.HELD
 
 
-def undrain(
-    node: Node,
-    *,
-    stay: Stay = False,
-    no_wait: NoWait = False,
-    given: OrderOptions,
-    as_json: options.Json = False,
-) -> int:
-    """End the maintenance of a node. Its guests return to it.
-
-    Exit codes: 0 all guests are back, 3 some can't return, 1 error.
-    """
+def _end_drain(node: str, *, stay: bool, no_wait: bool, given: OrderOptions, as_json: bool) -> int:
+    """End the drain of a node, and follow the return of its guests."""
     name = checked_node(node, given)
     drains = [one for one in order_options.active_orders(given).drains if one.node == name]
     recent = (one for one in drains if datetime.now(UTC) < one.at + APPROVED_FOR and not stay)
@@ -183,7 +173,7 @@ def end_maintenance(
         if is_free and (run := file.read()) is not None and run.steps[0].node == node:
             file.path.unlink()
             terminal.show_note(f"The interrupted `{run.command}` is given up.")
-    return undrain(node, stay=stay, no_wait=no_wait, given=given, as_json=as_json)
+    return _end_drain(node, stay=stay, no_wait=no_wait, given=given, as_json=as_json)
 
 
 def is_unfinished(node: str, given: OrderOptions) -> bool:
@@ -205,7 +195,9 @@ def _new_drain(node: NodeName, given: OrderOptions) -> Drain:
     return replace(Drain(**order_options.head(given, default=timedelta()), node=node), until=None)
 
 
-async def read_with(orders: Sequence[Order], given: OrderOptions) -> tuple[PlanInput, Plan]:
+async def read_with(
+    orders: Sequence[Order], given: OrderOptions, names: Sequence[str] = ()
+) -> tuple[PlanInput, Plan]:
     """Read the cluster, and return the plan that more ``orders`` would give.
 
     Raises:
@@ -219,7 +211,7 @@ async def read_with(orders: Sequence[Order], given: OrderOptions) -> tuple[PlanI
 
     async with for_commands.read_only(options.settings_of(given.config, given.overrides)) as parts:
         parts.cycle_runner.order_watch.read_orders = lambda: assumed
-        result = await read_cluster.observe(parts)
+        result = await read_cluster.observe(parts, names)
     if (problem := problem_of(result)) or result.inputs is None or result.plan is None:
         raise CommandError(problem)
     return result.inputs, result.plan

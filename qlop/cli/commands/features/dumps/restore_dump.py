@@ -10,7 +10,7 @@ from zoneinfo import ZoneInfo
 import typer
 
 from qlop.cli import options, order_options, terminal
-from qlop.cli.order_options import Confirm, OrderOptions
+from qlop.cli.order_options import OrderOptions
 from qlop.cli.recovery.dumps import dump_tasks
 from qlop.cli.terminal import CommandError
 from qlop.features.dumps.plan.choose import instead_of_replacing, is_plain, small_in
@@ -94,7 +94,6 @@ def restore_dump(
     replace: Replace = False,
     accounts: Accounts = False,
     yes: options.Yes = False,
-    confirm: Confirm = None,
     config: options.Config = None,
     overrides: options.Overrides = None,
 ) -> int:
@@ -139,12 +138,12 @@ def restore_dump(
         accounts=accounts,
     )
     _show(request, zone, chosen)
-    if not yes and confirm is None and tty.can_ask():  # Otherwise the restore checks this first.
+    if not yes and tty.can_ask():  # Otherwise the restore checks this first.
         dump_tasks.do(
             CheckRequest(dump=name, began_at=request.began_at, into=request.into), socket
         )
     if not yes:
-        _confirm(request, confirm)
+        _confirm(request)
     note = dump_tasks.do(request, socket)
     text = f": {', '.join(new for _, new in request.databases)} in {into}, with all rows"
     if chosen.get("flaws"):
@@ -301,7 +300,7 @@ def _show_doubts(dump: Mapping[str, Plain], databases: Sequence[str]) -> None:
         dump_tasks.warn(flaw)
 
 
-def _confirm(request: RestoreRequest, given: str | None) -> None:
+def _confirm(request: RestoreRequest) -> None:
     """Ask for the name of the guest, and of each database that may be replaced.
 
     Raises:
@@ -316,5 +315,5 @@ def _confirm(request: RestoreRequest, given: str | None) -> None:
             f" To agree, type: {words}"
         )
     flag = "--yes and --database NAME" if request.replace else "--yes"
-    if given != words and not terminal.is_confirmed(words, question, flag=flag):
+    if not terminal.is_confirmed(words, question, flag=flag):
         raise CommandError("Nothing was changed.")

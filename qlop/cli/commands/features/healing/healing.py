@@ -1,15 +1,6 @@
 """``qlop healing``: show how reliable the healing rules are."""
 
-import typer
-
 from qlop.cli import daemon_client, options
-
-
-def application() -> typer.Typer:
-    """Return the old form, ``qlop heal report``."""
-    app = typer.Typer(help="Show how qlop heals guests.", no_args_is_help=True)
-    app.command("report")(report)
-    return app
 
 
 def report(
