@@ -7,6 +7,7 @@ import resource
 import shlex
 import subprocess
 from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -15,8 +16,9 @@ import pytest
 from pvesim.cluster_spec import PBS, GuestSpec, Timing
 from pvesim.http.server import SimServer
 from pvesim.storage import file_restore
-from qlop.adapters.pve.http.download import Download
+from qlop.adapters.pve.http.session import Download, Exchanges
 from qlop.cli import options
+from qlop.ports import PveCall
 from tests.e2e.commands import qlop, served_cluster
 from tests.e2e.served import CLUSTER, managed_vm, service, spec
 from tests.guides.guide import Guide
@@ -357,15 +359,19 @@ def test_failed_download_of_a_colleague_does_not_fail_this_one(
     desk: Desk, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     desk.back_up(201, "write /a mine", "write /b other")
-    close = Download.close
+    download = Exchanges.download
 
-    def close_and_let_the_colleague_fail(download: Download) -> None:
-        close(download)
-        monkeypatch.setattr(Download, "close", close)
+    @contextmanager
+    def download_and_let_the_colleague_fail(
+        exchanges: Exchanges, authority: str, call: PveCall
+    ) -> Iterator[object]:
+        with download(exchanges, authority, call) as answer:
+            yield answer
+        monkeypatch.setattr(Exchanges, "download", download)
         desk.server.do("fault task-spoiled task=pbs-download text=broken")
         desk.restore("201 --file /b", 1)
 
-    monkeypatch.setattr(Download, "close", close_and_let_the_colleague_fail)
+    monkeypatch.setattr(Exchanges, "download", download_and_let_the_colleague_fail)
     desk.restore("201 --file /a")
 
     assert desk.files() == {"a": "mine"}

@@ -11,7 +11,7 @@ from tests.breaking import Break
 CLIENT = "tests/adapters/pve/http/test_client.py"
 SIMULATED = "tests/adapters/pve/test_client_simulated.py"
 TRAPS_FILE = "tests/adapters/pve/test_traps.py"
-READER = "tests/adapters/pve/http/test_reader.py"
+SESSION = "tests/adapters/pve/http/test_session.py"
 LOST = "test_lost_answer_is_ambiguous_for_a_change_and_transient_for_a_read"
 
 
@@ -34,10 +34,13 @@ def _in(module: str) -> Callable[[str, str], Break]:
     )
 
 
-_adapter, _answer, _client, _reader = map(_in, ("adapter", "answer", "client", "reader"))
+_adapter, _answer, _client = map(_in, ("adapter", "answer", "client"))
 _session, _tls, _wire = map(_in, ("session", "tls", "wire"))
 
-_NO_ENVIRONMENT = _session("self.trust_env = False", "self.trust_env = True")
+_NO_ENVIRONMENT = (
+    _session("self.trust_env = False", "self.trust_env = True"),
+    _session("send(request, timeout=timeout)", 'send(request, **{**_, "timeout": timeout})'),
+)
 _ONLY_OUR_CAS = (
     _adapter(
         "host, _ = super().build_connection_pool_key_attributes(request, True)\n"
@@ -57,7 +60,7 @@ _ONLY_OUR_CAS = (
 TRAPS = (
     Trap(
         name="proxmoxer has a timeout of 5 s, and ignores the configured one",
-        guards=(_session("timeout=(min(wire.CONNECT_TIMEOUT_S, left_s), left_s),", "timeout=5,"),),
+        guards=(_session("timeout=timeout)", "timeout=5)"),),
         test=f"{TRAPS_FILE}::test_configured_timeout_is_used",
     ),
     Trap(
@@ -67,7 +70,7 @@ TRAPS = (
     ),
     Trap(
         name="a small compressed answer becomes gigabytes",
-        guards=(_session("decode_content=False", "decode_content=True"),),
+        guards=(_session("_BYTES, decode_content=False", "_BYTES, decode_content=True"),),
         test=f"{TRAPS_FILE}::test_compressed_answer_is_not_unpacked",
     ),
     Trap(
@@ -77,7 +80,7 @@ TRAPS = (
     ),
     Trap(
         name="PVE sends a 401 only after 3 s",
-        guards=(_reader(".time() + timeout_s", ".time() + min(2.0, timeout_s)"),),
+        guards=(_session(".monotonic() + timeout_s", ".monotonic() + min(2.0, timeout_s)"),),
         test=f"{SIMULATED}::test_wrong_token_is_denied",
     ),
     Trap(
@@ -102,7 +105,7 @@ TRAPS = (
     ),
     Trap(
         name="a redirection is followed, with the token",
-        guards=(_session('"allow_redirects": False', '"allow_redirects": True'),),
+        guards=(_session("self.adapter.send(request, ", "super().send(request, stream=True, "),),
         test=f"{TRAPS_FILE}::test_redirection_is_not_followed",
     ),
     Trap(
@@ -117,7 +120,7 @@ TRAPS = (
     ),
     Trap(
         name="the CAs in REQUESTS_CA_BUNDLE and CURL_CA_BUNDLE are trusted",
-        guards=(_NO_ENVIRONMENT, *_ONLY_OUR_CAS),
+        guards=(*_NO_ENVIRONMENT, *_ONLY_OUR_CAS),
         test=f"{TRAPS_FILE}::test_ca_in_the_environment_is_not_trusted",
     ),
     Trap(
@@ -127,7 +130,7 @@ TRAPS = (
     ),
     Trap(
         name="a proxy in the environment receives the calls",
-        guards=(_NO_ENVIRONMENT, _ONLY_OUR_CAS[1]),
+        guards=(*_NO_ENVIRONMENT, _ONLY_OUR_CAS[1]),
         test=f"{TRAPS_FILE}::test_proxy_in_the_environment_is_not_used",
     ),
     Trap(
@@ -144,8 +147,10 @@ TRAPS = (
         name="PVE splits a value with = ; & or a line break",
         guards=(
             _session(
-                "            data=data,\n            timeout",
-                'data="&".join(f"{k}={v}" for k, v in data.items()).encode() if data else None,\n timeout',
+                "        return _Received(super()",
+                '        options["data"] = "&".join(f"{k}={v}" for k, v in (options["data"] or {}).items())\n'
+                "        return _Received(Session.request(self, method, url, **options))\n"
+                "        return _Received(super()",
             ),
         ),
         test=f"{CLIENT}::test_values_are_percent_encoded",
@@ -157,8 +162,8 @@ TRAPS = (
     ),
     Trap(
         name="a status line in UTF-8 is read as Latin-1",
-        guards=(_session("utf8_reason(response.reason)", "response.reason"),),
-        test=f"{CLIENT}::test_error_of_pve_is_reported",
+        guards=(_adapter('reason.encode("latin-1").decode("utf-8", "replace")', "reason"),),
+        test=f"{SESSION}::test_error_in_the_status_line_is_utf8",
     ),
     Trap(
         name="the status line contains only the first line of an error",
@@ -181,14 +186,9 @@ TRAPS = (
         test=f"{CLIENT}::test_every_change_gets_a_new_connection",
     ),
     Trap(
-        name="a read gets the late answer of a cancelled read",
-        guards=(_reader("if connection.is_reusable and not", "if not"),),
-        test=f"{READER}::test_connection_of_a_cancelled_read_is_not_used_again",
-    ),
-    Trap(
-        name="a read is sent without a check of the fingerprint",
-        guards=(_reader("tls.check_pins(sock, self._settings.fingerprints)", "pass"),),
-        test=f"{CLIENT}::test_certificate_with_another_fingerprint_is_refused",
+        name="a cancelled read keeps its thread",
+        guards=(_session("if call.method is Method.GET and not running.done():", "if False:"),),
+        test=f"{SESSION}::test_cancelled_reads_leave_the_threads_to_other_calls",
     ),
     Trap(
         name="an answer has two Connection headers, close and Keep-Alive",

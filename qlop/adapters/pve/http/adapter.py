@@ -25,8 +25,9 @@ class TrustingAdapter(HTTPAdapter):
     def __init__(self, context: ssl.SSLContext, pins: tuple[str, ...]) -> None:
         self._context = context
         self._connection_class = _connection_class(self, pins)
-        self._connection: HTTPSConnection | None = None
+        self._sock: tls.TimedSocket | None = None
         self.sent = False
+        self.is_aborted = False
         self.deadline = math.inf
         super().__init__(pool_connections=1, pool_maxsize=1, max_retries=0)
 
@@ -37,22 +38,23 @@ class TrustingAdapter(HTTPAdapter):
     def extend(self, seconds: float) -> None:
         """Give the current request ``seconds`` from now on. An upload has no fixed duration."""
         self.deadline = time.monotonic() + seconds
-        sock = self._connection.sock if self._connection is not None else None
-        if isinstance(sock, tls.TimedSocket):
-            sock.deadline = self.deadline
+        if self._sock is not None:
+            self._sock.deadline = self.deadline
 
     def abort(self) -> None:
         """End the current request, from another thread."""
-        sock = self._connection.sock if self._connection is not None else None
-        if isinstance(sock, socket.socket):
+        self.is_aborted = True
+        if self._sock is not None:
             with contextlib.suppress(OSError):
-                socket.socket.shutdown(sock, socket.SHUT_RDWR)
+                socket.socket.shutdown(self._sock, socket.SHUT_RDWR)
 
     def begin(self, connection: HTTPSConnection) -> None:
         """Note that a request will be sent on ``connection`` now."""
         assert isinstance(connection.sock, tls.TimedSocket), "the context creates such sockets"
-        connection.sock.deadline = self.deadline
-        self._connection = connection
+        self._sock = connection.sock
+        self._sock.deadline = self.deadline
+        if self.is_aborted:  # While it was connecting.
+            raise ConnectionAbortedError
         self.sent = True
 
     @override
@@ -89,10 +91,18 @@ class TrustingAdapter(HTTPAdapter):
 
 
 class _FinalResponse(HTTPResponse):
-    """Skips all interim answers, such as ``103 Early Hints``. Its base class skips only 100."""
+    """Reads the status line of the final answer as PVE writes it."""
+
+    def _read_status(self) -> tuple[str, int, str]:
+        # PVE copies the first line of an error here, in UTF-8, and even with a CR in it. The base
+        # class reads Latin-1, and would then strip the last byte of `à` as a space.
+        version, status, reason = super()._read_status()  # type: ignore[misc] # not in the stubs
+        text = reason.encode("latin-1").decode("utf-8", "replace")
+        return version, status, text.replace("\r", " ")
 
     @override
     def begin(self) -> None:
+        """Skip all interim answers, such as ``103 Early Hints``. The base class skips only 100."""
         super().begin()
         while self.status < 200:
             self.headers = None  # type: ignore[assignment] # or begin() reads nothing

@@ -101,15 +101,6 @@ def data_of(call: PveCall, answer: HttpAnswer, authority: str) -> Json:
     return document["data"]
 
 
-def utf8_reason(reason: str | None) -> str:
-    """Return the text of a status line. PVE uses UTF-8, but ``http.client`` reads Latin-1."""
-    text = reason or ""
-    try:
-        return text.encode("latin-1").decode("utf-8")
-    except UnicodeEncodeError, UnicodeDecodeError:
-        return text
-
-
 def _document(body: bytes) -> dict[str, Json] | None:
     try:
         document = orjson.loads(body)

@@ -1,7 +1,5 @@
 """Call the PVE API: with time limits, on several endpoints.
 
-``reader.py`` sends GET requests, and ``session.py`` all others.
-
 Reads are repeated, changes never. A change is sent once, on a new connection, to the first
 endpoint that accepts a connection. If the answer to a change is lost, the error is ``AMBIGUOUS``:
 only the state of the cluster shows whether PVE made the change.
@@ -17,12 +15,12 @@ import math
 import random
 import time
 from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, contextmanager, suppress
+from contextlib import contextmanager, suppress
 from datetime import datetime
 from typing import TYPE_CHECKING, override
 
 import structlog
+import tenacity
 
 from qlop.adapters.pve.calls import read_calls
 from qlop.adapters.pve.http import call_log, tls
@@ -35,7 +33,6 @@ from qlop.adapters.pve.http.answer import (
 )
 from qlop.adapters.pve.http.endpoints import REST_MAX_S, Endpoints
 from qlop.adapters.pve.http.mask_answer import AnswerMasker
-from qlop.adapters.pve.http.reader import Reader
 from qlop.adapters.pve.node_health import (
     NodeReply,
     reply_of,
@@ -104,8 +101,6 @@ class ProxmoxerApi(PveApi):
         self._context = tls.context_for(settings.ca_file, settings.fingerprints)
         self._exchanges: Exchanges | None = None
         self.endpoints = Endpoints(endpoint.authority for endpoint in settings.endpoints)
-        self._pool = ThreadPoolExecutor(WORKERS, thread_name_prefix="pve-api")
-        self._reader = Reader(settings, self._context, self._pool)
         self._turns: tuple[asyncio.AbstractEventLoop, asyncio.Semaphore] | None = None
         self._is_closed = False
         self._on_call = on_call
@@ -133,8 +128,6 @@ class ProxmoxerApi(PveApi):
     def close(self) -> None:
         """End all calls and threads."""
         self._is_closed = True
-        self._pool.shutdown(wait=False, cancel_futures=True)
-        self._reader.close()
         if self._exchanges is not None:
             self._exchanges.close()
 
@@ -166,19 +159,16 @@ class ProxmoxerApi(PveApi):
         Raises:
             PortError: if PVE refuses the call, or the connection fails.
         """
-        from qlop.adapters.pve.http.download import Download  # noqa: PLC0415
-
         authority = next(iter(self.endpoints.candidates(self._monotonic())), None)
         if authority is None:
             raise PortError(ErrorKind.TRANSIENT, self.endpoints.errors())
         with (
             call_log.logged(authority, call) as attempt,
-            closing(Download(self._reader.send(authority, call), authority, call)) as answer,
+            self._sessions().download(authority, call) as answer,
         ):
-            refusal = answer.refusal()
-            if refusal is not None:
-                attempt.status = refusal.status
-                result = self._result(call, refusal, authority)
+            if isinstance(answer, HttpAnswer):
+                attempt.status = answer.status
+                result = self._result(call, answer, authority)
                 if isinstance(result, PortError):
                     raise result
                 raise PortError(ErrorKind.INVALID, f"{authority} did not answer with a file")
@@ -199,17 +189,9 @@ class ProxmoxerApi(PveApi):
 
     async def _repeated(self, call: PveCall) -> Json:
         """Try a read several times. The pause between attempts grows, and has a random part."""
-        try:  # Almost all reads succeed at once, and tenacity would slow each of them down.
-            return await self._attempt(call, self._timeout_s)
-        except PortError as error:
-            if not _is_worth_repeating(error):
-                raise
-        import tenacity  # noqa: PLC0415
-
-        await asyncio.sleep(self._pause_s(0))
         attempts = tenacity.AsyncRetrying(
-            stop=tenacity.stop_after_attempt(READ_ATTEMPTS - 1),
-            wait=lambda state: self._pause_s(state.attempt_number),
+            stop=tenacity.stop_after_attempt(READ_ATTEMPTS),
+            wait=lambda state: self._pause_s(state.attempt_number - 1),
             retry=tenacity.retry_if_exception(_is_worth_repeating),
             reraise=True,
         )
@@ -437,12 +419,7 @@ class ProxmoxerApi(PveApi):
                 raise PortError(ErrorKind.TRANSIENT, "qlop is stopping")
             self._masker.add(self._secret.get_secret_value())
             with call_log.logged(authority, call) as attempt:
-                if call.method is Method.GET:
-                    answer = await self._reader.exchange(authority, call, timeout_s)
-                else:
-                    answer = await asyncio.wrap_future(
-                        self._pool.submit(self._sessions().exchange, authority, call, timeout_s)
-                    )
+                answer = await self._sessions().exchange(authority, call, timeout_s)
                 result = self._result(call, answer, authority)
                 attempt.status = answer.status
                 if isinstance(result, PortError):
@@ -464,11 +441,11 @@ class ProxmoxerApi(PveApi):
         return self._turns[1]
 
     def _sessions(self) -> Exchanges:
-        """Return the sender of changes. Commands that only read save the time for its import."""
+        """Return the sender. Commands that make no call save the time for its import."""
         if self._exchanges is None:
             from qlop.adapters.pve.http.session import Exchanges  # noqa: PLC0415
 
-            self._exchanges = Exchanges(self._settings, self._context)
+            self._exchanges = Exchanges(self._settings, self._context, WORKERS)
         return self._exchanges
 
     def _result(

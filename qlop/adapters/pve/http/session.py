@@ -1,4 +1,4 @@
-"""Send changes and guest commands to PVE with proxmoxer, in threads.
+"""Send requests to PVE with proxmoxer, in threads.
 
 This is the only file that imports proxmoxer, and it undoes some of its effects. proxmoxer has a
 timeout of 5 s, returns bodies that are not JSON as data, and follows redirections. It formats
@@ -6,24 +6,28 @@ parameters and answers for its log, turns off warnings of urllib3 everywhere, an
 is set in the environment (``REQUESTS_CA_BUNDLE``).
 """
 
+import asyncio
 import logging
+import math
 import secrets
 import ssl
-import threading
 import time
 import warnings
+from collections import defaultdict
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from http.client import HTTPException
 from typing import Any, override
 
-from requests import ConnectTimeout, RequestException, Response, Session
+from requests import ConnectTimeout, PreparedRequest, Response, Session
 from urllib3.exceptions import HTTPError
 
 from qlop.adapters.pve.http import no_answer, wire
 from qlop.adapters.pve.http.adapter import TrustingAdapter
-from qlop.adapters.pve.http.answer import HttpAnswer, NoAnswerError, date_of, utf8_reason
+from qlop.adapters.pve.http.answer import HttpAnswer, NoAnswerError, date_of
 from qlop.adapters.settings.connections import ApiSettings
-from qlop.ports import PveCall, Upload
+from qlop.ports import Method, PveCall, Upload
 
 # Write the form of an upload as a stream (``PVE/APIServer/AnyEvent.pm``).
 #
@@ -65,133 +69,175 @@ class UploadForm:
         yield self._end
 
 
-# Send changes and guest commands to PVE with proxmoxer, in threads.
-
 with warnings.catch_warnings():  # The import turns off warnings of urllib3.
     from proxmoxer.backends.https import ProxmoxHTTPApiTokenAuth, ProxmoxHttpSession
     from proxmoxer.core import ProxmoxResource
 
 _CHUNK_BYTES = 1024 * 1024
+_SILENCE_S = 300.0
+"""A busy backup server may pause a download for a long time."""
+_FAILURES = (HTTPError, HTTPException, OSError, ValueError)
+"""The errors of requests are of the class ``OSError``."""
 
 
 class Exchanges:
-    """Sends the requests in the threads. Each thread has one session per endpoint."""
+    """Sends the requests in threads. Each request has a session for itself."""
 
-    def __init__(self, settings: ApiSettings, context: ssl.SSLContext) -> None:
+    def __init__(self, settings: ApiSettings, context: ssl.SSLContext, workers: int) -> None:
         for name in ("proxmoxer.core", "proxmoxer.backends.https"):
             logging.getLogger(name).disabled = True  # It would log parameters, with their secrets.
-        self._context = context
-        self._pins = settings.fingerprints
-        self._token_id, self._secret = settings.token_id, settings.token_secret
-        self._of_thread = threading.local()
+        self._settings, self._context = settings, context
+        self._threads = ThreadPoolExecutor(workers, thread_name_prefix="pve-api")
         self._sessions: list[_Session] = []
+        self._idle: dict[str, list[_Session]] = defaultdict(list)
+        """The last session of an endpoint is used first: PVE closes idle connections after 5 s."""
 
-    def exchange(
+    async def exchange(
         self, authority: str, call: PveCall, timeout_s: float
     ) -> HttpAnswer | NoAnswerError:
         """Send ``call`` to ``authority``, and return the answer or the error."""
-        session = self._session(authority)
-        user, _, token = self._token_id.partition("!")
-        secret = self._secret.get_secret_value()
-        session.auth = ProxmoxHTTPApiTokenAuth(user, token, secret, verify_ssl=True)
-        session.begin(call, time.monotonic() + timeout_s)
-        url = f"https://{authority}/api2/json{call.path}"
-        resource = ProxmoxResource(base_url=url, session=session, serializer=_Received)
-        send = getattr(resource, call.method.name.lower())
-
-        def extend(extra_s: float) -> None:
-            session.adapter.extend(timeout_s + extra_s)
-
-        form = UploadForm(call, call.upload, extend) if call.upload is not None else None
+        idle = self._idle[authority]
+        if not idle:
+            idle.append(_Session(self._settings, self._context, authority))
+            self._sessions.append(idle[-1])
+        session = idle.pop()
+        session.adapter.is_aborted = False
+        running = self._threads.submit(session.exchange, call, timeout_s)
+        running.add_done_callback(lambda _: idle.append(session))
         try:
-            if form is not None:
-                return session.upload(url, form, timeout_s)
-            answer: HttpAnswer = send(**wire.parameters(call))
-        except (RequestException, HTTPError, HTTPException, OSError, ValueError) as error:
-            if session.adapter.sent and form is not None and not form.may_be_complete:
-                raise no_answer.interrupted(authority, error) from None
-            if session.adapter.sent:
-                return no_answer.lost(call, authority, error)
-            is_late = isinstance(error, ConnectTimeout)
-            return no_answer.unsent(
-                authority, no_answer.ConnectTimeoutError() if is_late else error
-            )
-        return answer
+            return await asyncio.wrap_future(running)
+        except asyncio.CancelledError:
+            # Otherwise reads from a node that hangs would keep the threads from other calls.
+            if call.method is Method.GET and not running.done():
+                session.adapter.abort()
+            raise
+
+    @contextmanager
+    def download(self, authority: str, call: PveCall) -> Iterator[HttpAnswer | Download]:
+        """Yield the file that ``call`` asks for, or another answer. At the end, PVE ends its task.
+
+        Raises:
+            NoAnswerError: if there is no answer.
+        """
+        with _Session(self._settings, self._context, authority) as session:
+            try:
+                response = session.ask(call, _SILENCE_S)
+                content_type = response.headers.get("Content-Type", "").lower()
+                is_file = content_type.startswith("application/octet-stream")
+                refusal = None if is_file and response.status_code == 200 else _answer(response)
+            except _FAILURES as error:
+                raise session.failure(call, error) from None
+            with response:
+                yield refusal or Download(response, authority, call)
 
     def close(self) -> None:
-        """End all requests, and close all connections."""
+        """End all requests and threads, and close all connections."""
+        self._threads.shutdown(wait=False, cancel_futures=True)
         for session in self._sessions:
             session.adapter.abort()
             session.close()
 
-    def _session(self, authority: str) -> _Session:
-        sessions: dict[str, _Session] = self._of_thread.__dict__.setdefault("sessions", {})
-        if authority not in sessions:
-            session = _Session(TrustingAdapter(self._context, self._pins))
-            sessions[authority] = session
-            self._sessions.append(session)
-        return sessions[authority]
 
+class Download:
+    """A file that PVE sends.
 
-_AS_SENT: dict[str, Any] = {"allow_redirects": False, "stream": True}
-"""A redirection would carry the token to another server."""
+    It has no length, and ends with the connection (``response_stream`` in ``AnyEvent.pm``). So the
+    caller must check that it is complete.
+    """
+
+    def __init__(self, response: Response, authority: str, call: PveCall) -> None:
+        self._response, self._authority, self._call = response, authority, call
+
+    def read(self, count: int) -> bytes:
+        """Return up to ``count`` bytes, or none at the end.
+
+        Raises:
+            NoAnswerError: if the connection fails.
+        """
+        try:
+            return self._response.raw.read(count, decode_content=False)
+        except _FAILURES as error:
+            raise no_answer.lost(self._call, self._authority, error) from None
 
 
 class _Session(ProxmoxHttpSession):  # type: ignore[misc] # proxmoxer has no types
-    """The connections of one thread to one endpoint."""
+    """One connection to one endpoint."""
 
-    def __init__(self, adapter: TrustingAdapter) -> None:
+    def __init__(self, settings: ApiSettings, context: ssl.SSLContext, authority: str) -> None:
         super().__init__()
+        self._settings, self._authority = settings, authority
+        self._timeout_s = math.inf
         self.trust_env = False  # Ignore CAs and proxies of the environment, and .netrc.
-        self.adapter = adapter
-        self.mount("https://", adapter)
-        self.headers.update(wire.HEADERS)
+        self.adapter = TrustingAdapter(context, settings.fingerprints)
+        self.mount("https://", self.adapter)
+        self.headers = wire.HEADERS
 
-    def begin(self, call: PveCall, deadline: float) -> None:
-        """Prepare one request. A change gets a new connection.
+    def exchange(self, call: PveCall, timeout_s: float) -> HttpAnswer | NoAnswerError:
+        """Send ``call``, and return the whole answer or the error. This blocks."""
+
+        def extend(extra_s: float) -> None:
+            self.adapter.extend(timeout_s + extra_s)
+
+        self.adapter.deadline = time.monotonic() + timeout_s
+        form = UploadForm(call, call.upload, extend) if call.upload is not None else None
+        try:
+            return _answer(self.ask(call, timeout_s, form))
+        except _FAILURES as error:
+            if self.adapter.sent and form is not None and not form.may_be_complete:
+                raise no_answer.interrupted(self._authority, error) from None
+            return self.failure(call, error)
+
+    def ask(self, call: PveCall, timeout_s: float, form: UploadForm | None = None) -> Response:
+        """Send ``call``, and return the start of the answer. A change gets a new connection.
 
         The server may close an old connection while qlop sends the request. Then it would be
         unknown whether PVE has received the change.
         """
-        self.adapter.deadline = deadline
+        self._timeout_s = max(0.1, timeout_s)
         self.adapter.sent = False
         if call.is_mutation:
             self.adapter.forget_connections()
 
-    @override
-    def request(
-        self, method: str, url: str, data: object = None, params: object = None, **_: object
-    ) -> _Received:
-        left_s = max(0.1, self.adapter.deadline - time.monotonic())
-        response: Response = super().request(
-            method,
-            url,
-            params=params,
-            data=data,
-            timeout=(min(wire.CONNECT_TIMEOUT_S, left_s), left_s),
-            **_AS_SENT,
-        )
-        return _Received(_answer(response))
+        user, _, token = self._settings.token_id.partition("!")
+        secret = self._settings.token_secret.get_secret_value()
+        if not (self._settings.token_id + secret).isprintable():
+            raise ValueError("the API token contains a control character")
+        self.auth = ProxmoxHTTPApiTokenAuth(user, token, secret, verify_ssl=True)
 
-    def upload(self, url: str, form: UploadForm, timeout_s: float) -> HttpAnswer:
-        """Send a form as a stream. proxmoxer would need a file, or all of it in memory."""
-        response = Session.request(
-            self,
-            "POST",
-            url,
-            data=form,
-            headers=form.headers,
-            timeout=(wire.CONNECT_TIMEOUT_S, timeout_s),
-            **_AS_SENT,
-        )
-        return _answer(response)
+        url = f"https://{self._authority}/api2/json{call.path}"
+        if form is not None:  # proxmoxer would need a file, or all of it in memory.
+            return Session.request(self, "POST", url, data=form, headers=form.headers)
+        resource = ProxmoxResource(base_url=url, session=self, serializer=_Received)
+        response: Response = getattr(resource, call.method.name.lower())(**wire.parameters(call))
+        return response
+
+    def failure(self, call: PveCall, error: Exception) -> NoAnswerError:
+        """Return the error of a request, which says whether it was sent."""
+        if self.adapter.sent:
+            return no_answer.lost(call, self._authority, error)
+        if isinstance(error, ConnectTimeout):
+            return no_answer.unsent(self._authority, no_answer.ConnectTimeoutError())
+        return no_answer.unsent(self._authority, error)
+
+    @override
+    def request(self, method: str, url: str, **options: Any) -> _Received:
+        return _Received(super().request(method, url, **options))
+
+    @override
+    def send(self, request: PreparedRequest, **_: object) -> Response:
+        """Send one request. Its base class would also keep cookies, and read redirections.
+
+        A redirection would carry the token to another server, and its body has no limit.
+        """
+        timeout = (min(wire.CONNECT_TIMEOUT_S, self._timeout_s), self._timeout_s)
+        return self.adapter.send(request, timeout=timeout)
 
 
 def _answer(response: Response) -> HttpAnswer:
     with response:
         return HttpAnswer(
             status=response.status_code,
-            reason=utf8_reason(response.reason),
+            reason=response.reason,
             content_type=response.headers.get("Content-Type", "").lower(),
             body=b"".join(_chunks(response)),
             date=date_of(response.headers.get("Date")),
@@ -221,10 +267,10 @@ class _Received:
     status_code = 200
     content = ""
 
-    def __init__(self, answer: HttpAnswer) -> None:
-        self.answer = answer
+    def __init__(self, response: Response) -> None:
+        self.response = response
 
     @staticmethod
-    def loads(response: _Received) -> HttpAnswer:
+    def loads(received: _Received) -> Response:
         """Return the raw answer. proxmoxer also uses this class as the serializer."""
-        return response.answer
+        return received.response

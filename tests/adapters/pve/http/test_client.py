@@ -42,7 +42,7 @@ MUTATION = PveCall(
     params={"memory": "2048"},
 )
 COMMAND = PveCall(method=Method.POST, route="/exec", only_reads=True)
-BOTH = pytest.mark.parametrize("call", [READ, MUTATION], ids=["reader", "session"])
+BOTH = pytest.mark.parametrize("call", [READ, MUTATION], ids=["read", "change"])
 SECRET = "1fd32f9b-0000-4000-8000-5ec2e7000000"
 STATUS = "/cluster/status"
 QUORATE = Answer(body=b'{"data":[{"type":"cluster","name":"lab","quorate":1}]}')
@@ -456,7 +456,7 @@ def test_close_ends_the_thread_of_a_cancelled_call(certificate: Certificate) -> 
         )
         asyncio.run(cancel(api))
         api.close()
-        pool = api._pool  # noqa: SLF001 - this test is about its threads
+        pool = api._sessions()._threads  # noqa: SLF001 - this test is about its threads
         pool.shutdown(wait=True)
         ended_before_the_answer = not answered.is_set()
         thread_ended.set()
@@ -474,7 +474,6 @@ def test_every_change_gets_a_new_connection(certificate: Certificate) -> None:
         serving(certificate, always(Answer())) as server,
         client(settings(server.authority, ca_file=certificate.ca_file)) as api,
     ):
-        api._pool = ThreadPoolExecutor(1)  # noqa: SLF001 - with one thread, calls share a connection
         asyncio.run(calls(api))
 
     assert len(server.requests) == 4

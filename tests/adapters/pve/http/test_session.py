@@ -1,17 +1,25 @@
-"""Reads understand every valid form of an answer, and never take the answer of another read."""
+"""Calls understand every valid form of an answer, and never take the answer of another call."""
 
 import asyncio
 import ssl
 import threading
 from collections.abc import Callable
+from contextlib import suppress
 
 import pytest
+from pydantic import SecretStr
 
 from qlop.adapters.pve.http import wire
 from qlop.adapters.pve.http.client import WORKERS, ProxmoxerApi
 from qlop.ports import ErrorKind, Method, PortError, PveCall
-from tests.adapters.pve.http.https_server import Answer, Certificate, make_certificate, serving
-from tests.adapters.pve.http.test_client import READ, always, ask, client, refusal, settings
+from tests.adapters.pve.http.https_server import (
+    Answer,
+    Certificate,
+    Request,
+    make_certificate,
+    serving,
+)
+from tests.adapters.pve.http.test_client import BOTH, READ, always, ask, client, settings
 from tests.adapters.pve.test_traps import GOOD, HEAD, raw, received
 
 pytestmark = pytest.mark.real
@@ -64,20 +72,19 @@ def test_every_form_of_an_answer_is_read(certificate: Certificate, answer: bytes
 @pytest.mark.parametrize(
     ("answer", "message"),
     [
-        (b"SSH-2.0-OpenSSH\r\n\r\n", "Expected HTTP/"),
-        (HEAD + b"Content-Length: -1\r\n\r\n" + GOOD, "Invalid character in Content-Length"),
-        (HEAD + b"Content-Length: 11\r\n" + LENGTH + GOOD, "Duplicate Content-Length"),
-        (HEAD + b"Content-Length: 10\r\n" + LENGTH + GOOD, "Duplicate Content-Length"),
-        (b"HTTP/1.1 101 X\r\nConnection: upgrade\r\nUpgrade: a\r\n\r\n", "Upgrade"),
+        (b"SSH-2.0-OpenSSH\r\n\r\n", "BadStatusLine"),
+        (HEAD + b"Content-Length: 11\r\n" + LENGTH + GOOD, "multiple unmatching values"),
+        (b"HTTP/1.1 101 X\r\nConnection: upgrade\r\nUpgrade: a\r\n\r\n", "closed connection"),
         (HEAD + b"Content-Length: 1001\r\n\r\n" + b"1" * 1001, "message too long"),
-        (HEAD + b"A: " + b"b" * 100_000, "the headers are too long"),
-        (HEAD + b"Content-Length: 1001\r\n\r\n", "message too long"),
+        (HEAD + b"A: " + b"b" * 100_000, "LineTooLong"),
+        (HEAD + b"Content-Length: 11\r\n\r\n" + GOOD, "IncompleteRead"),
         (HEAD + b"\r\n" + b"1" * 1001, "message too long"),
+        (b"HTTP/1.1 301 Moved\r\nLocation: /\r\n\r\n" + b"1" * 1001, "message too long"),
         (CHUNKED + (b"200\r\n" + b"1" * 512 + b"\r\n") * 2, "message too long"),
-        (CHUNKED + b"a\r\n" + GOOD + b"\r\n", "Remote end closed connection"),
-        (CHUNKED + b"-1\r\n", "chunk size"),
-        (CHUNKED + b"1\r\n" + GOOD, "after chunk data"),
-        (HEAD + b"A: b\r\n" * 20_000, "the headers are too long"),
+        (CHUNKED + b"a\r\n" + GOOD + b"\r\n", "after the request was sent"),
+        (CHUNKED + b"-1\r\n", "after the request was sent"),
+        (CHUNKED + b"1\r\n" + GOOD, "after the request was sent"),
+        (HEAD + b"A: b\r\n" * 20_000, "more than 100 headers"),
     ],
     ids=lambda value: value if isinstance(value, str) else "",
 )
@@ -93,27 +100,23 @@ def test_invalid_answer_is_no_data(
 
 
 @pytest.mark.parametrize("extra", [b"x", HEAD, HEAD + LENGTH + b'{"data":2}'])
-def test_connection_with_bytes_after_the_answer_is_closed(certificate: Certificate, extra: bytes):
-    closed = threading.Event()
-
+def test_bytes_after_an_answer_are_not_the_next_answer(certificate: Certificate, extra: bytes):
     def serve(line: ssl.SSLSocket) -> None:
-        sending(HEAD + LENGTH + GOOD + extra)(line)
-        if not line.recv(1):
-            closed.set()
+        while received(line):
+            line.sendall(HEAD + LENGTH + GOOD + extra)
 
     with (
         raw(certificate, serve) as authority,
         client(settings(authority, ca_file=certificate.ca_file)) as api,
     ):
-        assert asyncio.run(api.call(READ)) == 1
-        assert closed.wait(4)
+        assert [asyncio.run(api.call(READ)) for _ in range(2)] == [1, 1]
 
 
 def test_endless_answer_ends_at_the_deadline(certificate: Certificate):
     def serve(line: ssl.SSLSocket) -> None:
         received(line)
         while True:
-            line.sendall(b"HTTP/1.1 100 Continue\r\n\r\n")
+            line.sendall(b"HTTP/1.1 103 Early Hints\r\n\r\n")
 
     assert "no answer" in str(read(certificate, serve, timeout_s=0.05))
 
@@ -134,9 +137,70 @@ def test_large_answer_and_query_are_complete(certificate: Certificate):
     assert request.headers["Host"] == server.authority
 
 
-def test_error_in_the_status_line_is_utf8(certificate: Certificate):
-    with serving(certificate, always(Answer(status=500, reason="à ü à", body=b""))) as server:
-        assert str(refusal(server, READ)) == "à ü à"
+@BOTH
+@pytest.mark.parametrize(
+    ("sent", "shown"),
+    [("déjà".encode(), "déjà"), ("à ü Å".encode(), "à ü Å"), (b"caf\xe9", "caf\ufffd")],
+)
+def test_error_in_the_status_line_is_utf8(
+    certificate: Certificate, call: PveCall, sent: bytes, shown: str
+):
+    with (
+        raw(certificate, sending(b"HTTP/1.1 500 " + sent + b"\r\n\r\n")) as authority,
+        client(settings(authority, ca_file=certificate.ca_file)) as api,
+        pytest.raises(PortError) as caught,
+    ):
+        asyncio.run(api.call(call))
+
+    assert str(caught.value) == shown
+
+
+def test_error_of_a_download_is_utf8(certificate: Certificate):
+    with (
+        serving(certificate, always(Answer(status=500, reason="déjà", body=b""))) as server,
+        client(settings(server.authority, ca_file=certificate.ca_file)) as api,
+        pytest.raises(PortError, match=r"^déjà$"),
+        api.download(READ),
+    ):
+        pass
+
+
+def test_error_that_seems_to_be_a_file_is_no_download(certificate: Certificate):
+    answer = Answer(status=500, reason="broken", content_type="application/octet-stream")
+    with (
+        serving(certificate, always(answer)) as server,
+        client(settings(server.authority, ca_file=certificate.ca_file)) as api,
+        pytest.raises(PortError, match="broken"),
+        api.download(READ),
+    ):
+        pass
+
+
+@BOTH
+def test_token_with_a_line_break_is_neither_sent_nor_shown(
+    certificate: Certificate, call: PveCall
+):
+    with serving(certificate, always(Answer())) as server:
+        usual = settings(server.authority, ca_file=certificate.ca_file)
+        configured = usual.model_copy(update={"token_secret": SecretStr("open\nsesame")})
+        with client(configured) as api, pytest.raises(PortError) as caught:
+            asyncio.run(api.call(call))
+
+    assert "control character" in str(caught.value)
+    assert "sesame" not in str(caught.value)
+    assert server.requests == []
+
+
+def test_cookie_of_a_proxy_is_not_sent_back(certificate: Certificate):
+    with (
+        serving(certificate, always(Answer(headers=(("Set-Cookie", "a=b"),)))) as server,
+        client(settings(server.authority, ca_file=certificate.ca_file)) as api,
+    ):
+        for _ in range(2):
+            asyncio.run(api.call(READ))
+
+    assert ["Cookie" in request.headers for request in server.requests] == [False, False]
+    assert server.connections == 1
 
 
 def test_error_with_a_carriage_return_is_an_answer(certificate: Certificate):
@@ -197,6 +261,33 @@ def test_connection_of_a_cancelled_read_is_not_used_again(certificate: Certifica
         client(settings(server.authority, ca_file=certificate.ca_file)) as api,
     ):
         assert asyncio.run(cancel_and_read(api)) == "new"
+
+
+def test_cancelled_reads_leave_the_threads_to_other_calls(certificate: Certificate):
+    never, arrived = threading.Event(), threading.Semaphore(0)
+    hanging = PveCall(method=Method.GET, route="/hanging")
+
+    def answer(request: Request) -> Answer:
+        arrived.release()
+        return Answer(body=GOOD, wait=never if request.path.endswith("hanging") else None)
+
+    async def cancel_and_read(api: ProxmoxerApi):
+        stuck = asyncio.gather(*(api.call(hanging) for _ in range(WORKERS)))
+        for _ in range(WORKERS):
+            assert await asyncio.to_thread(arrived.acquire, timeout=5)
+        stuck.cancel()
+        with suppress(asyncio.CancelledError):
+            await stuck
+        try:
+            return await asyncio.wait_for(api.call(READ), 3)
+        finally:
+            never.set()
+
+    with (
+        serving(certificate, answer) as server,
+        client(settings(server.authority, ca_file=certificate.ca_file)) as api,
+    ):
+        assert asyncio.run(cancel_and_read(api)) == 1
 
 
 def test_close_ends_a_running_read(certificate: Certificate):
