@@ -86,7 +86,8 @@ class Exchanges:
     def __init__(self, settings: ApiSettings, context: ssl.SSLContext, workers: int) -> None:
         for name in ("proxmoxer.core", "proxmoxer.backends.https"):
             logging.getLogger(name).disabled = True  # It would log parameters, with their secrets.
-        self._settings, self._context = settings, context
+        self._settings = settings
+        self._context = context
         self._threads = ThreadPoolExecutor(workers, thread_name_prefix="pve-api")
         self._sessions: list[_Session] = []
         self._idle: dict[str, list[_Session]] = defaultdict(list)
@@ -146,7 +147,9 @@ class Download:
     """
 
     def __init__(self, response: Response, authority: str, call: PveCall) -> None:
-        self._response, self._authority, self._call = response, authority, call
+        self._response = response
+        self._authority = authority
+        self._call = call
 
     def read(self, count: int) -> bytes:
         """Return up to ``count`` bytes, or none at the end.
@@ -165,7 +168,8 @@ class _Session(ProxmoxHttpSession):  # type: ignore[misc] # proxmoxer has no typ
 
     def __init__(self, settings: ApiSettings, context: ssl.SSLContext, authority: str) -> None:
         super().__init__()
-        self._settings, self._authority = settings, authority
+        self._settings = settings
+        self._authority = authority
         self._timeout_s = math.inf
         self.trust_env = False  # Ignore CAs and proxies of the environment, and .netrc.
         self.adapter = TrustingAdapter(context, settings.fingerprints)
