@@ -17,11 +17,11 @@ FIRST_ANSWER_S: Final = 3.0
 """The daemon answers from memory. A command needs no daemon that hangs."""
 
 
-def take(settings: Settings, name: str = "") -> CycleResult | None:
+def take(settings: Settings, *names: str) -> CycleResult | None:
     """Return the result of a cycle that begins now, with the newest manifests.
 
-    The daemon first reads the guest ``name`` again. Return None if no daemon has read the whole
-    cluster with these settings. Then the command reads it.
+    The daemon first reads the named guests and services again. Return None if no daemon has read
+    the whole cluster with these settings. Then the command reads it.
     """
     socket = settings.socket_file
     match daemon_client.ask(socket, "in-force", timeout_s=FIRST_ANSWER_S):
@@ -29,7 +29,7 @@ def take(settings: Settings, name: str = "") -> CycleResult | None:
             pass
         case _:
             return None
-    query = urlencode({"version": full_version(), "name": name}, errors="replace")
+    query = urlencode({"version": full_version(), "name": names}, doseq=True, errors="replace")
     request = f"POST /cycle?{query}"
     try:
         status, content = local_socket.request(socket, request, b"", fresh_manifests.TIMEOUT_S)

@@ -1,7 +1,7 @@
-"""Read the cluster without a daemon."""
+"""Read the cluster in a command."""
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Collection
 from dataclasses import replace
 from datetime import timedelta
 from functools import partial
@@ -9,7 +9,7 @@ from pathlib import Path
 
 from qlop.adapters.pve.reads.limits import WantedReads
 from qlop.adapters.settings.settings import Settings
-from qlop.cli import commit_in_force, earlier_manifests, status_line, terminal
+from qlop.cli import commit_in_force, daemon_cycle, earlier_manifests, status_line, terminal
 from qlop.cli.site_zone import SITE_ZONE
 from qlop.cli.terminal import CommandError
 from qlop.cycle.command_rules.answers import is_answered
@@ -46,7 +46,9 @@ HEALTH_WAIT_MAX = timedelta(seconds=10)
 _NEED_HEALTH = frozenset({Hold.HEALTH_UNKNOWN, Hold.DEPENDENCY, Hold.ROLLOUT, Hold.BUDGET})
 
 
-def read(settings: Settings, more: Questions = NONE) -> tuple[CycleResult, ObserverCache]:
+def read(
+    settings: Settings, more: Questions = NONE, *, names: Collection[str] = ()
+) -> tuple[CycleResult, ObserverCache]:
     """Return the state of the cluster with a plan, and all data that was read.
 
     Nothing is changed. Another reader can start from the data instead of reading it again.
@@ -56,7 +58,7 @@ def read(settings: Settings, more: Questions = NONE) -> tuple[CycleResult, Obser
         async with for_commands.read_only(settings) as parts:
             parts.cycle_runner.reads.also_read = parts.cycle_runner.reads.also_read.joined(more)
             with status_line.showing(lambda: status_line.reading_text(parts.observer)):
-                return await observe(parts), parts.observer.cache
+                return await observe(parts, names), parts.observer.cache
 
     return asyncio.run(read_all())
 
@@ -136,13 +138,15 @@ async def read_base(settings: Settings, commit: Commit | None) -> Reading[Desire
     return Absent() if commit is not None and commit == found.commit else Known(found.desired)
 
 
-def read_complete(settings: Settings) -> tuple[PlanInput, ObserverCache]:
+def read_complete(
+    settings: Settings, *, names: Collection[str] = ()
+) -> tuple[PlanInput, ObserverCache]:
     """Return the state of the whole cluster, and all data that was read.
 
     Raises:
         CommandError: if the cluster could not be read completely, or the manifests have errors.
     """
-    return complete(*read(settings))
+    return complete(*read(settings, names=names))
 
 
 def complete(result: CycleResult, cache: ObserverCache) -> tuple[PlanInput, ObserverCache]:
@@ -161,6 +165,7 @@ def read_more(
     settings: Settings,
     check: Callable[[CycleResult], None],
     *more: Callable[[CycleResult], Questions],
+    names: Collection[str] = (),
 ) -> CycleResult:
     """Return the state of the cluster with the answers to the questions of ``more``, in order.
 
@@ -170,7 +175,7 @@ def read_more(
 
     async def read_all() -> CycleResult:
         async with for_commands.read_only(settings, tree) as parts:
-            seen = await observe(parts)
+            seen = await observe(parts, names)
             check(seen)
             runner = parts.cycle_runner
             again = partial(runner.cycle, read_manifests=False, act=False)
@@ -198,13 +203,19 @@ async def answered(
     return seen
 
 
-async def observe(parts: Components) -> CycleResult:
+async def observe(parts: Components, names: Collection[str] = ()) -> CycleResult:
     """Return the state of the cluster with a plan. Read it up to three times.
 
     PVE's list of guests shows their power up to ten seconds late (``pvestatd``). One observation
     could plan to start a guest that was started a moment ago. And changes that need healthy
     guests can be planned only after the first health checks.
+
+    A command about some guests or a node gives their ``names``. It takes the configurations from
+    a new cycle of the daemon, and reads the rest itself.
     """
+    if names and (seen := daemon_cycle.take(parts.settings, *names)):
+        assert seen.inputs is not None, "the daemon has read the cluster"
+        parts.observer.starts_from = seen.inputs.observed
     result = await parts.cycle_runner.cycle(read_manifests=True, act=False)
     if result.status.revision is not None:
         SITE_ZONE.use(result.status.zone)

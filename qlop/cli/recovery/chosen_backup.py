@@ -7,7 +7,7 @@ from typing import Annotated
 import typer
 
 from qlop.adapters.settings.settings import Settings
-from qlop.cli import arguments, terminal
+from qlop.cli import arguments, daemon_cycle, terminal
 from qlop.cycle.command_rules import new_identity
 from qlop.cycle.controller import guest_in_use, restore_orders
 from qlop.cycle.controller.restore_orders import Ignored
@@ -66,6 +66,7 @@ def read(
             lambda seen: restore_orders.backup_question(view(seen), guest, until, only).joined(
                 more
             ),
+            names=[guest],
         )
 
     seen = read_backups()
@@ -97,7 +98,7 @@ def guests_called(settings: Settings, name: str) -> tuple[CycleResult, list[Desi
     """
     from qlop.cli import read_cluster
 
-    seen, _ = read_cluster.read(settings)
+    seen = daemon_cycle.take(settings, name) or read_cluster.read(settings)[0]
     guest_in_use.check_cluster(seen, name)
     return seen, guests_in(seen, name)
 

@@ -140,7 +140,7 @@ def follow(
     results.count()
     code = _report(results, as_json=as_json)
     if shows_chores:
-        _show_chores(given)
+        _show_chores(given, [_guest_of(order) for order in recorded])
     return code
 
 
@@ -154,12 +154,13 @@ def _changes_vmid(order: Followed) -> bool:
     return isinstance(order, UndoRestore | Recreate)
 
 
-def _show_chores(given: OrderOptions) -> None:
+def _show_chores(given: OrderOptions, names: Sequence[str]) -> None:
     """Show what has not followed a new VMID. The daemon may have read the jobs minutes ago."""
     from qlop.cli import read_cluster
 
     try:
-        result = read_cluster.read(options.settings_of(given.config, given.overrides))[0]
+        settings = options.settings_of(given.config, given.overrides)
+        result, _ = read_cluster.read(settings, names=names)
     except CommandError:  # The order is done, so this must not change the exit code.
         terminal.show_note("`qlop status` shows what must still follow the new VMID.")
         return

@@ -117,6 +117,8 @@ class Observer:
         self._missing_privilege = ""
         self._rights: TokenRights | None = None
         self._privileges_due: datetime | None = None
+        self.starts_from: Observed | None = None
+        """Guests that somebody else has just read. The first observation does not read them."""
         self.remark = ""
         """A warning about the version of PVE, empty if there is none."""
 
@@ -200,6 +202,9 @@ class Observer:
 
         # The cache keeps the rows of guests, and returns the rest, such as nodes and storages.
         other_rows = self._reader.memory.take(rows)
+        if self.starts_from is not None:
+            self._reader.take_configs(self.starts_from)
+            self.starts_from = None
         overview = self._overview(now, listings, other_rows, gaps)
         self._reader.take_offline(frozenset(overview.nodes) - overview.online)
         with contained(_TASKS):

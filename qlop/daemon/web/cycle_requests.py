@@ -1,7 +1,6 @@
 """Give a command the result of a new cycle, on the Unix socket only."""
 
 import asyncio
-import contextlib
 from collections.abc import Awaitable, Callable, Sequence
 from datetime import datetime
 
@@ -35,9 +34,8 @@ def add_route(
             return text_answer("The daemon has another version.\n", 409)
         if (read_config := config_reader()) is None:
             return text_answer("The daemon does not read the cluster now.\n", 409)
-        with contextlib.suppress(AmbiguousNameError):  # The command says that.
-            named = control.view().named(request.query.get("name", ""))
-            if vmid := named.vmid or named.unmanaged_vmid:
+        for name in request.query.getall("name", ()):
+            for vmid in _vmids_named(control.view(), name):
                 await read_config(vmid)  # PVE logs no edits of containers.
 
         asked_at = control.view().now
@@ -50,6 +48,17 @@ def add_route(
         return web.Response(body=await asyncio.to_thread(cycle_transfer.pack, result))
 
     application.router.add_post("/cycle", answer)
+
+
+def _vmids_named(view: View, name: str) -> set[VmId]:
+    """Return the guest with this name, or all guests of the service."""
+    try:
+        named = view.named(name)
+    except AmbiguousNameError:  # The command says that.
+        return set()
+    subjects = view.status.subjects if view.status is not None else ()
+    of_service = (guest.vmid for guest in subjects if guest.service == named.name)
+    return set(filter(None, (named.vmid, named.unmanaged_vmid, *of_service)))
 
 
 async def _after_cycle(control: Control, since: datetime) -> View | None:

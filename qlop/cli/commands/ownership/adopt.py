@@ -113,7 +113,7 @@ def release(
     if not names:
         return leave.release_all(given, yes=yes, as_json=as_json)
     settings = options.settings_of(given.config, given.overrides)
-    seen, cache = read_cluster.read(settings)
+    seen, cache = read_cluster.read(settings, names=names)
     inputs, _ = read_cluster.complete(seen, cache)
     managed = adopting.managed_guests(inputs)
     chosen = adopting.to_release(managed, _resolved(seen, managed, names))
@@ -179,7 +179,7 @@ def _adoptable(
     settings: Settings, names: Sequence[str]
 ) -> tuple[list[AdoptionPreview], dict[VmId, str], set[VmId], ObserverCache]:
     """Return the named guests with a manifest, those without one, those with checks, and all data."""
-    seen, cache = read_cluster.read(settings)
+    seen, cache = read_cluster.read(settings, names=names)
     inputs, _ = read_cluster.complete(seen, cache)
     previews = adopt_guest.adoption_previews(inputs)
     chosen, rest = adopting.choose(previews.values(), _resolved(seen, previews.values(), names))

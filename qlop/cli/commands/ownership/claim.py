@@ -34,7 +34,7 @@ def claim(name: Name, vmid: Vmid, *, given: OrderOptions) -> int:
     differs from its manifest, qlop then changes it with the usual approvals.
     """
     settings = options.settings_of(given.config, given.overrides)
-    seen, cache = read_cluster.read(settings, new_identity.QUESTIONS)
+    seen, cache = read_cluster.read(settings, new_identity.QUESTIONS, names=[name, str(vmid)])
     inputs, _ = read_cluster.complete(seen, cache)
     name = arguments.guest_in(seen, name)
     want, guest = claiming.claimed(inputs, name, vmid)

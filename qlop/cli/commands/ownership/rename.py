@@ -33,7 +33,7 @@ def rename(old: Old, new: New, *, given: OrderOptions) -> int:
     of a guest now, it does so later.
     """
     settings = options.settings_of(given.config, given.overrides)
-    inputs, cache = read_cluster.read_complete(settings)
+    inputs, cache = read_cluster.read_complete(settings, names=[old, new])
     head = _endless_head(given)
     work = renaming.of_service(inputs, ServiceName(old), ServiceName(new), head)
     if work.order is not None:

@@ -18,7 +18,7 @@ from qlop.adapters.pve.parsers.upid import vmid_of
 from qlop.adapters.pve.reads import assemble, disabled_storages, encryption_keys
 from qlop.adapters.pve.reads.archives import VERIFYING
 from qlop.adapters.settings.settings import Settings
-from qlop.cli import arguments, read_cluster, terminal
+from qlop.cli import arguments, daemon_cycle, read_cluster, terminal
 from qlop.cli.recovery import chosen_backup
 from qlop.cli.recovery.single_files.saved_tree import ask
 from qlop.cli.terminal import CommandError
@@ -91,7 +91,7 @@ def find(
     damaged = Damaged(until=None if at is None else arguments.parse_time("--at", at), only=only)
     if vmid_of(typed) is not None:
         return _without_manifest(api, typed, damaged)
-    seen, _ = read_cluster.read(settings)
+    seen = daemon_cycle.take(settings, typed) or read_cluster.read(settings)[0]
     if seen.inputs is None:
         terminal.show_note(f"The manifests are not used: {problem_of(seen)}")
         return _without_manifest(api, typed, damaged)

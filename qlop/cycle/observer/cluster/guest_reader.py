@@ -22,7 +22,7 @@ from qlop.model.evidence import AGE_MAX, Fact
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import NodeName, VmId
 from qlop.model.messages.text import first_names
-from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
 from qlop.model.reading import CHANGED, Known, Reading, Unknown
 from qlop.model.units import counted
 from qlop.ports import Clock, PveApi
@@ -63,6 +63,23 @@ class GuestReader:
             memory.dirty.add(seen.row.vmid)
             self._reads = max(self._reads, seen.applied, seen.failed)
         memory.removed = True  # So that `renew` builds a new mapping.
+
+    def take_configs(self, observed: Observed) -> None:
+        """Use the configurations of another observation, for guests that PVE still lists alike."""
+        for vmid, guest in observed.guests.items():
+            seen = self.memory.find(vmid)
+            if seen is None:
+                continue
+            listed = assemble.guest_of(
+                seen.row, guest.config, guest.snapshots, override=None, power_known=True
+            )
+            if listed != guest:
+                continue
+            seen.config, seen.config_due = guest.config, False
+            if isinstance(guest.snapshots, Known):
+                seen.snapshots = guest.snapshots
+            self.memory.read_at[vmid] = observed.configs_at[vmid]
+            self._finish(seen)
 
     async def close(self) -> None:
         """Cancel all reads."""

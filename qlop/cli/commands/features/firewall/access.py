@@ -39,7 +39,7 @@ def access(
     from qlop.model.verdict import held_in
 
     settings = options.settings_of(config, overrides)
-    result, _ = read_cluster.read(settings)
+    result, _ = read_cluster.read(settings, names=[name])
     if (problem := problem_of(result)) or result.inputs is None:
         raise CommandError(problem)
     name = arguments.found_in(result, name).name
