@@ -9,7 +9,7 @@ import os
 import sys
 
 DAEMON_GC_THRESHOLD = 10_000
-_END_SOON = {"plan", "import"}
+_END_SOON = {"plan", "import", "new", "backups"}
 """These commands need almost all of their objects until they end."""
 _ONLY_READ = {"status", "explain", "history", "plan"}
 
@@ -23,7 +23,11 @@ def main() -> None:
     try:
         _run(arguments)
     except SystemExit as end:
-        if arguments and arguments[0] in {*_ONLY_READ, "import"} and isinstance(end.code, int):
+        if (
+            arguments
+            and arguments[0] in {*_ONLY_READ, "import", "new", "backups"}
+            and isinstance(end.code, int)
+        ):
             # These commands have no open file, so Python need not take a thousand modules apart.
             sys.stdout.flush()
             sys.stderr.flush()

@@ -6,7 +6,6 @@ from datetime import timedelta
 from qlop.adapters.settings.settings import Settings
 from qlop.cli import arguments
 from qlop.cli.order_options import OrderOptions
-from qlop.cli.recovery import follow_order, read_list, save_guests
 from qlop.cli.terminal import CommandError
 from qlop.manifest.export.spec import export_spec
 from qlop.manifest.export.write_manifests import shorten
@@ -43,6 +42,8 @@ def back_up(settings: Settings, name: str, before: Original, given: OrderOptions
     Raises:
         CommandError: if that gives no new good backup.
     """
+    from qlop.cli.recovery import follow_order, save_guests
+
     if not before.is_managed:
         raise CommandError(
             f"qlop does not manage {name}, so it can't back it up. Nothing was written.",
@@ -64,6 +65,8 @@ def read(settings: Settings, name: str) -> Original:
     Raises:
         CommandError: if the name is not that of one existing guest with a good backup.
     """
+    from qlop.cli.recovery import read_list
+
     seen, lists = read_list.read(settings, name)
     assert seen.inputs is not None, "read_list has checked that the cluster was read"
     observed, vmid = seen.inputs.observed, arguments.found_in(seen, name).unmanaged_vmid

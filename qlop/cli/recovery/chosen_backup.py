@@ -8,7 +8,6 @@ import typer
 
 from qlop.adapters.settings.settings import Settings
 from qlop.cli import arguments, daemon_cycle, terminal
-from qlop.cycle.command_rules import new_identity
 from qlop.cycle.controller import guest_in_use, restore_orders
 from qlop.cycle.controller.restore_orders import Ignored
 from qlop.model.desired.state import DesiredGuest
@@ -55,6 +54,7 @@ def read(
     """
     from qlop.cli import read_cluster
     from qlop.cli.recovery import journal_record
+    from qlop.cycle.command_rules import new_identity
 
     until = None if at is None else arguments.parse_time("--at", at)
     more = new_identity.QUESTIONS if is_swap else NONE

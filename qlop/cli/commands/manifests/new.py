@@ -43,7 +43,6 @@ def new(
     A running daemon creates the guest at once. Without a daemon, run `qlop apply`. If your
     manifests are in git, run this command in your clone, and then commit and push the file.
     """
-    from qlop.cli import copy_refresh
     from qlop.cli.new import (
         addresses,
         archives,
@@ -56,7 +55,6 @@ def new(
     from qlop.cli.new import directory as folders
     from qlop.cli.new.draft import Draft
     from qlop.cli.order_options import OrderOptions
-    from qlop.cli.prepare.manifests import Manifests
     from qlop.cli.setup.dialog import Dialog
     from qlop.manifest.export.text import short_text
     from qlop.manifest.export.write_manifests import entries_of
@@ -73,6 +71,9 @@ def new(
         return original.back_up(settings, wishes.copy_of, found, given)
 
     if wishes.refresh:
+        from qlop.cli import copy_refresh
+        from qlop.cli.prepare.manifests import Manifests
+
         manifests = Manifests(root)
         manifests.checked()
         copy_refresh.edit(manifests, name, original.read(settings, wishes.copy_of), renewed)
