@@ -1,5 +1,6 @@
 """List the daily commands and the routes that ``scripts/bench everyday`` runs."""
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
 
@@ -20,8 +21,8 @@ class Job:
     before: str = ""
     after: str = ""
     """Commands that are not measured."""
-    needs_change: bool = False
-    """A change of the guest waits for an approval."""
+    change: Callable[[Site, str], None] | None = None
+    """Changes the guest first, so that the daemon has a question about it."""
 
     @property
     def is_route(self) -> bool:
@@ -35,8 +36,8 @@ class Job:
 
     def prepare(self, site: Site, turn: int) -> None:
         """Do what must come before the job."""
-        if self.needs_change:
-            site.add_memory(_for_turn("NAME", turn))
+        if self.change is not None:
+            self.change(site, _for_turn("NAME", turn))
         if self.before:
             command(site, self.before, turn)
 
@@ -85,6 +86,7 @@ JOBS: Final = (
     SUSPEND,
     Job("silence NAME", "NAME", "--for 1h", after="revoke NAME"),
     Job("revoke NAME", "NAME", before="suspend NAME --for 1h"),
+    Job("accept NAME", "NAME", "--for 1h --reason benchmark", after="revoke NAME"),
     *map(
         Job,
         (
@@ -98,7 +100,11 @@ JOBS: Final = (
         ),
     ),
     # These change the cluster, so they come last.
-    Job("approve NAME", "NAME", "--yes --pass-fuse --from 23:59", needs_change=True),
+    Job("release NAME", "released: NAME", after="adopt NAME"),
+    Job("adopt NAME", "adopted: NAME", before="release NAME"),
+    Job("undo NAME", "NAME", "--yes", change=Site.change_by_hand),
+    Job("restart NAME", "restart NAME", "--no-wait"),
+    Job("approve NAME", "NAME", "--yes --pass-fuse --from 23:59", change=Site.add_memory),
     Job("snapshot NAME", "NAME", "--for 1d --no-wait"),
     Job("backup NAME", "NAME", "--storage nas --no-wait"),
 )

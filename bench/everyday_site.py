@@ -1,12 +1,13 @@
 """Run a site with a daemon and a slow PVE, and measure what one job costs there."""
 
+import asyncio
 import compileall
 import json
 import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from resource import RUSAGE_CHILDREN, getrusage
@@ -14,7 +15,9 @@ from resource import RUSAGE_CHILDREN, getrusage
 from bench import daemon, old_site, serve, worlds
 from bench.against import using
 from bench.turns import Programs
+from qlop.adapters.pve.http.client import ProxmoxerApi
 from qlop.daemon.web import local_socket
+from qlop.ports import Method, PveCall
 
 DELAY_S = 0.030
 PATIENCE_S = 300.0
@@ -68,12 +71,28 @@ class Site:
         """Edit the manifest of a guest, and wait until the daemon asks for its reboot."""
         (manifest,) = (self.served.directory / "desired-state").rglob(f"{guest}.yaml")
         manifest.write_text(manifest.read_text().replace("memory: 2GiB", "memory: 3GiB"))
-        deadline = time.monotonic() + PATIENCE_S / 10
+        self._await_question(guest)
+
+    def change_by_hand(self, guest: str) -> None:
+        """Edit a guest in PVE, and wait until the daemon asks whether to keep that."""
+        vmid = int(guest.removeprefix("vm-"))
+        guests = worlds.spec_with_tag(self.guests).guests
+        node = next(listed.node for listed in guests if listed.vmid == vmid)
+        edit = PveCall(
+            method=Method.PUT,
+            route="/nodes/{node}/qemu/{vmid}/config",
+            at={"node": node, "vmid": vmid},
+            params={"memory": 1024},
+        )
+        with closing(ProxmoxerApi(self.served.api())) as api:
+            asyncio.run(api.call(edit))
+        self._await_question(guest)
+
+    def _await_question(self, guest: str) -> None:
+        deadline = time.monotonic() + PATIENCE_S / 5
         while guest not in str(json.loads(self.get("/status"))["asks"]):
             if time.monotonic() > deadline:
-                raise RuntimeError(
-                    f"the daemon does not ask for the reboot: {self.get('/plan?as=text')}"
-                )
+                raise RuntimeError(f"the daemon does not ask: {self.get('/plan?as=text')}")
             time.sleep(0.5)
 
     @contextmanager
