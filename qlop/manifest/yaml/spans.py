@@ -30,10 +30,6 @@ class Span:
         """Return whether the node is a mapping."""
         return isinstance(self.event, events.MappingStartEvent)
 
-    @property
-    def is_list(self) -> bool:
-        """Return whether the node is a list."""
-        return isinstance(self.event, events.SequenceStartEvent)
 
     @property
     def is_alias(self) -> bool:

@@ -71,7 +71,7 @@ def interval_for(data_loss_max: timedelta) -> timedelta:
 class Failover:
     """A failover that has ended. Both durations are upper bounds.
 
-    The journal has it as a field of ``GuestsSeen``, which older versions of qlop ignore.
+    The journal has it as a field of ``GuestsSeen``.
     """
 
     at: datetime

@@ -4,7 +4,7 @@
 
 The manifest has always named ``memory``. Before it named the other two, ``cores`` was not set, and
 the VLAN was 20. After the colon is a checksum of the value that qlop wrote. PVE does not show a
-comment in the notes. The line is not part of the owner mark, so that older releases can read the mark.
+comment in the notes. The line is not part of the owner mark.
 
 Everybody who may edit the notes can edit the line. So the journal has a proof of each earlier value.
 """

@@ -29,7 +29,7 @@ class Protection(Enum):
     NODE_MEMORY = "node-memory"
     STORAGE_GROWTH = "fills-up"
     UPDATES = "updates"
-    """It has no faults, blind spots or memo. Release 1.5 could not read a report with one."""
+    """It has no faults, blind spots or memo."""
 
 
 @value_class
