@@ -122,15 +122,15 @@ def keep(site: Site) -> None:
     def is_named(guest: Guest) -> None:
         _require_unchanged(site, guest, before[guest.name])
         _, text = site.qlop.ask("status")
-        require(f"qlop import {guest.name}" in text, f"the status does not name {guest.name}")
+        require(f"qlop keep {guest.name}" in text, f"the status does not name {guest.name}")
 
     site.each(guests, is_named, 12)
-    site.step("the import writes both into the manifest, and no guest changes")
+    site.step("qlop keep writes both into the manifest, and no guest changes")
     for guest in guests:
-        text = site.qlop.run("import", guest.name)
+        text = site.qlop.run("keep", guest.name)
         disk = "disk scsi3" if guest.kind is Kind.VM else "volume mp1"
         summary = f"site.yaml: memory: {memory}MiB, and the {disk}. The guest does not change."
-        require(summary in " ".join(text.split()), f"the import of {guest.name} says: {text}")
+        require(summary in " ".join(text.split()), f"qlop keep {guest.name} says: {text}")
     site.until(lambda: require(not site.questions(), "qlop still asks"))
     site.pause()
     for guest in guests:

@@ -79,6 +79,16 @@ ONLY_SHOWN = {
     "reporting/render/page/parts.py": 1,
 }
 """These only shorten what people read, for example to avoid a repetition. Add no more."""
+PARSERS = {
+    "cli/site_zone.py",
+    "model/messages/labels.py",
+    "model/messages/shared_cause.py",
+    "model/messages/text.py",
+    "model/times/local_time.py",
+}
+"""The exception: these take finished messages apart, to show them. Add no more."""
+_OWN_WORDS = re.compile(r"`qlop| UTC")
+"""A command or a time, as the messages of qlop write them."""
 
 
 def searches(source):
@@ -97,6 +107,58 @@ def searches(source):
                 continue
         if _SENTENCE.search(ast.unparse(text)):
             yield ast.unparse(node)
+
+
+def parses_messages(source):
+    """Return whether a module looks for the words of qlop, whatever it calls the text."""
+    tree = ast.parse(source)
+    constants = {}
+    for node in tree.body:
+        match node:
+            case ast.Assign([ast.Name(name)], value) | ast.AnnAssign(ast.Name(name), _, value):
+                constants[name] = value
+    for node in ast.walk(tree):
+        match node:
+            case ast.Call(ast.Attribute(ast.Name("re")), [needle, *_]):
+                pass
+            case ast.Call(ast.Attribute(_, name), [needle, *_]) if _METHODS.fullmatch(name):
+                pass
+            case ast.Compare(needle, [ast.In() | ast.NotIn()]):
+                pass
+            case _:
+                continue
+        if any(map(_OWN_WORDS.search, _texts_in(needle, constants))):
+            return True
+    return False
+
+
+def _texts_in(expression, constants):
+    for node in ast.walk(expression):
+        match node:
+            case ast.Constant(str(text)):
+                yield text
+            case ast.Name(name) if constants.get(name):
+                yield from _texts_in(constants[name], constants | {name: None})
+
+
+@pytest.mark.slow(reason="parses all modules")
+def test_only_the_named_modules_parse_messages():
+    others = {*syntax.paths()} - PARSERS
+
+    assert [path for path in others if parses_messages(syntax.source_of(path))] == []
+
+
+@pytest.mark.parametrize(
+    ("source", "parses"),
+    [
+        ("_A = '`qlop import'\n_B = re.compile(rf'{_A} (.*)')", True),
+        ("text.replace('`qlop import', '`qlop keep')", True),
+        ("' UTC' in text", True),
+        ("re.compile('[0-9]+')\nremedy = 'Run `qlop plan`.'", False),
+    ],
+)
+def test_lint_finds_a_parser_by_what_it_looks_for(source, parses):
+    assert parses_messages(source) is parses
 
 
 @pytest.mark.slow(reason="parses all modules")

@@ -1,4 +1,4 @@
-"""`qlop import NAME` through the real command line: keep a change, or take in a new guest."""
+"""`qlop keep NAME` edits a manifest without a daemon, and `qlop import NAME` writes a new one."""
 
 import json
 import re
@@ -83,7 +83,7 @@ def test_memory_and_a_new_disk_are_kept_with_the_command_of_the_status(site):
     site.enlarge()
     before = site.state()
 
-    said = site.follow(site.qlop("status"), "import erp-app", "")
+    said = site.follow(site.qlop("status"), "keep erp-app", "")
 
     assert "- memory: 4GiB # sized by the vendor + memory: 8GiB # sized by the vendor" in said
     assert said.endswith(
@@ -93,7 +93,7 @@ def test_memory_and_a_new_disk_are_kept_with_the_command_of_the_status(site):
     site.qlop("plan")
     site.qlop("apply")
     assert site.state() == before
-    assert "erp-app matches its manifest. Nothing was written." in site.qlop("import erp-app")
+    assert "erp-app matches its manifest. Nothing was written." in site.qlop("keep erp-app")
 
 
 @pytest.mark.guide("gui.md", "Keep a change")
@@ -119,8 +119,8 @@ def test_dry_run_writes_nothing_and_git_applies_its_diff_to_a_file_of_windows(si
     site.file.write_bytes(saved)
     site.enlarge()
 
-    output = site.machine.run(["import", str(site.vmid), "--dry-run", "--json"]).output
-    answer = json.loads(output)
+    output = site.machine.run(["keep", str(site.vmid), "--dry-run", "--json"]).output
+    (answer,) = json.loads(output)
 
     assert (answer["written"], site.file.read_bytes()) == (False, saved)
     git(site.file.parent, "apply", sent=answer["diff"])
@@ -132,10 +132,10 @@ def test_waiting_commit_stays_until_it_is_forced(site):
     site.qlop("apply", 3)
     site.notes("Call Budi")
 
-    said = site.qlop("import erp-app --notes")
+    said = site.qlop("keep erp-app --notes")
 
     assert site.file.read_text() == ERP.replace("cores: 2", "cores: 4").replace("ERP", "Call Budi")
-    site.follow(said, "import erp-app --force", "")
+    site.follow(said, "keep erp-app --force", "")
     assert site.file.read_text() == ERP.replace("ERP", "Call Budi")
 
 
@@ -143,9 +143,9 @@ def test_change_in_doubt_after_a_lost_journal_is_kept_by_the_remedy(site):
     site.enlarge()
     site.lose_journal()
 
-    assert "Not written: memory." in site.qlop("import erp-app", 3)
+    assert "Not written: memory." in site.qlop("keep erp-app", 3)
     site.qlop("apply", 3)
-    site.follow(site.qlop("status"), "import erp-app", "")
+    site.follow(site.qlop("status"), "keep erp-app", "")
 
     assert site.file.read_text() == KEPT
 
@@ -155,7 +155,7 @@ def test_undone_change_is_named_and_comes_back(tmp_path):
     site.notes("ERP\nno: {really}")
     site.qlop("apply")
 
-    site.follow(site.qlop("import erp-app"), "import erp-app --undone --notes", "")
+    site.follow(site.qlop("keep erp-app"), "keep erp-app --undone --notes", "")
     site.qlop("apply")
 
     assert "  description: |-\n    ERP\n    no: {really}\n  disks:" in site.file.read_text()
@@ -169,7 +169,7 @@ def test_memory_is_kept_although_its_undoing_is_pending(tmp_path):
     guest, starts = site.world.guests[site.vmid], site.starts()
     assert guest.pending == {"memory": "4096"}
 
-    site.qlop("import erp-app")
+    site.qlop("keep erp-app")
     site.qlop("apply")
 
     assert (guest.config["memory"], guest.pending, site.starts()) == ("8192", {}, starts)
@@ -177,17 +177,17 @@ def test_memory_is_kept_although_its_undoing_is_pending(tmp_path):
 
 def test_pending_value_and_shutdown_are_kept(site):
     site.configure(site.vmid, memory="8192")
-    assert "PVE applies memory at the next start" in site.qlop("import erp-app")
+    assert "PVE applies memory at the next start" in site.qlop("keep erp-app")
     site.press("shutdown")
 
-    assert "erp-app.yaml: power: stopped." in site.qlop("import erp-app")
+    assert "erp-app.yaml: power: stopped." in site.qlop("keep erp-app")
     site.qlop("plan")
 
 
 def test_password_in_the_notes_reaches_no_file_and_no_output(site):
     site.notes("root password: hunter2")
 
-    said = site.qlop("import erp-app --force")
+    said = site.qlop("keep erp-app --force")
 
     assert ("hunter2" in said, site.file.read_text()) == (False, ERP)
 
@@ -198,7 +198,7 @@ def test_profile_stays_and_the_service_overrides_it(tmp_path):
     nic = site.world.guests[site.vmid].config["net0"]
     site.configure(site.vmid, memory="2048", net0=nic.replace("rate=5", "rate=9"))
 
-    site.qlop("import erp-app")
+    site.qlop("keep erp-app")
 
     added = "  memory: 2GiB\n  networks:\n    - bridge: vmbr0\n      rate: 9\n"
     assert site.file.read_text() == own + added
@@ -209,12 +209,12 @@ def test_replica_that_differs_is_named_and_nothing_is_written(tmp_path):
     site = Site(tmp_path, text := ERP + "  replicas: 2\n")
     site.notes("Slow")
 
-    said = site.qlop("import erp-app-2 --notes", 1)
+    said = site.qlop("keep erp-app-2 --notes", 1)
 
     assert "erp-app-1 differs from erp-app-2 in description" in said
     assert said.endswith("description: Slow")
     assert site.file.read_text() == text
-    site.follow(said, "import erp-app-2 --all-replicas --notes", "")
+    site.follow(said, "keep erp-app-2 --all-replicas --notes", "")
     assert site.file.read_text() == text.replace("ERP", "Slow")
 
 
@@ -225,7 +225,7 @@ def test_symlink_and_mode_stay(site):
     target.chmod(0o640)
     site.enlarge()
 
-    site.qlop("import erp-app")
+    site.qlop("keep erp-app")
 
     assert site.file.is_symlink()
     assert (target.read_text(), stat.S_IMODE(target.stat().st_mode)) == (KEPT, 0o640)
@@ -250,9 +250,32 @@ def test_new_guest_is_taken_in_by_its_name_and_claimed_after_a_restore(site):
     site.wait(600)
     site.follow(site.qlop("import crm", 1), "claim crm 115", "")
     site.qlop("apply", None)
-    assert "crm matches its manifest" in site.qlop("import crm")
+    assert "crm matches its manifest" in site.qlop("keep crm")
 
 
 def test_unknown_name_and_mixed_options_are_refused(site):
     assert "no guest has the name or VMID nobody" in site.qlop("import nobody", 1)
     assert "for one guest" in site.qlop("import erp-app --all", (1, 2, 64))
+
+
+@pytest.mark.parametrize("typed", ["erp-app", "erp-app --force", "10000", "--vmid 10000"])
+def test_import_of_a_managed_guest_writes_nothing_and_names_keep(site, typed):
+    site.enlarge()
+
+    said = site.qlop(f"import {typed}", 1)
+
+    assert site.file.read_text() == ERP
+    site.follow(said, "keep", "")
+    assert site.file.read_text() == KEPT
+
+
+def test_guest_with_the_name_of_its_service_is_kept_while_a_removed_replica_waits(tmp_path):
+    site = Site(tmp_path, ERP + "  replicas: 2\n")
+    site.vmid = site.guests()[0].vmid
+    site.file.write_text(ERP)
+    site.qlop("apply", None)
+    site.configure(site.vmid, protection="1")
+
+    site.qlop("keep erp-app")
+
+    assert "protection: true" in site.file.read_text()

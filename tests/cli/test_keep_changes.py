@@ -31,8 +31,7 @@ def site(tmp_path) -> Site:
     return Site(tmp_path, APP + DB + WEB)
 
 
-@pytest.mark.parametrize("guess", ["import app web", "import --all"])
-def test_wrong_guess_leads_to_the_command_that_keeps_several_guests(site, guess):
+def test_wrong_guess_leads_to_the_command_that_keeps_several_guests(site):
     first = site.text()
     for name in ("app", "web"):
         site.configure(site.vmid(name), memory="2048")
@@ -41,7 +40,7 @@ def test_wrong_guess_leads_to_the_command_that_keeps_several_guests(site, guess)
     assert [(one["guest"], one["written"]) for one in planned] == [("app", False), ("web", False)]
     assert site.text() == first
 
-    site.follow(site.qlop(guess, (0, 64)), "keep", "")
+    site.follow(site.qlop("import --all"), "keep", "")
 
     app, web = (one.replace("memory: 1GiB", "memory: 2GiB") for one in (APP, WEB))
     assert site.text() == first.replace(APP, app).replace(WEB, web)

@@ -61,9 +61,9 @@ def test_second_stop_without_a_daemon_stays_and_can_be_kept(tmp_path):
         site.start_daemon()
         site.sleep_through(900)
         assert not site.guest(APP).is_running
-        assert site.told(f"Keep it: `qlop import {APP}`"), site.messages
+        assert site.told(f"Keep it: `qlop keep {APP}`"), site.messages
 
-        site.type(f"qlop import {APP}")
+        site.type(f"qlop keep {APP}")
         site.push("Keep the ERP off")
         site.sleep_through(120)
 

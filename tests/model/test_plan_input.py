@@ -8,11 +8,11 @@ import pytest
 from qlop.model.guest.guest import GuestKind
 from qlop.model.history.absence import Absence
 from qlop.model.history.by_hand import HandChange, Watched
+from qlop.model.history.by_hand_text import command_to_keep
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.uptime import Heartbeat
 from qlop.model.messages.remedy import command
 from qlop.model.orders.orders import Acknowledge
-from qlop.model.plan.keeping import Obstacle, Writing
 from tests import builders as b
 from tests.cycle.planner.planning import ORDER
 
@@ -51,25 +51,14 @@ def test_uptime_shows_a_boot_in_the_last_minute(uptime_s, has_booted):
 
 
 @pytest.mark.parametrize(
-    ("refusal", "stops_daemon", "is_certain", "words"),
-    [
-        ("", False, True, ["keep", "web"]),
-        ("", False, False, ["keep", "web", "--force"]),
-        ("", True, True, ["import", "web"]),
-        ("Writing is off.", False, True, ["import", "web"]),
-    ],
+    ("is_certain", "words"), [(True, ["keep", "web"]), (False, ["keep", "web", "--force"])]
 )
-def test_change_is_kept_by_the_daemon_only_if_it_can_write(
-    refusal, stops_daemon, is_certain, words
-):
+def test_change_in_doubt_is_kept_only_by_force(is_certain, words):
     change = HandChange(
         field="cores", before="1", after="2", at=b.NOW, noticed_at=b.NOW, is_certain=is_certain
     )
     guest = Watched(
         vmid=b.WEB_VMID, kind=GuestKind.VM, name="web", service=b.WEB, at=b.NOW, changes=(change,)
     )
-    obstacle = Obstacle(changes=(change,), why="", stops_daemon=stops_daemon)
-    writing = Writing(refusal=refusal, obstacles={"web": obstacle})
-    source = replace(b.plan_input(b.desired(), b.observed()), writing=writing)
 
-    assert source.command_to_keep(guest) == command("qlop", *words)
+    assert command_to_keep(guest) == command("qlop", *words)

@@ -33,7 +33,7 @@ def items(*entries):
             "`qlop approve NAME --emergency`",
         ),
         ("`qlop output web`", "`qlop output db`", "`qlop output NAME`"),
-        ("`qlop import web`", "`qlop import db`", "`qlop keep web db`"),
+        ("`qlop import web`", "`qlop import db`", "`qlop import NAME`"),
         ("`qlop keep web --force`", "`qlop keep db --force`", "`qlop keep web db --force`"),
         (
             "disks of guest 101 could not be read",

@@ -65,9 +65,9 @@ def test_page_and_command_make_the_same_edit_in_the_own_checkout(tmp_path):
             file.write_text(
                 uncommitted := first.replace("byHand: ask", "byHand: ask, removed: keep")
             )
-            elsewhere = site.qlop("import", "web", "--checkout", "/")
+            elsewhere = site.qlop("keep", "web", "--checkout", "/")
             with contextlib.chdir(clone):
-                done = site.qlop("import", "web")
+                done = site.qlop("keep", "web")
 
     assert (elsewhere.returncode, "is no checkout" in elsewhere.stderr) == (1, True)
     assert 'git commit -am "Keep the changes of web" && git push' in done.stdout, done.stderr

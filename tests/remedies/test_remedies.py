@@ -473,9 +473,9 @@ ON_THE_INHERITED_SITE = (
 
 NOT_HOLDS = (
     "changes/pending_changes: qm set",  # tests/rules/restore/test_old_tag.py runs it.
-    "by_hand/question: qlop import",  # It edits a manifest; tests/laws/edits/keep.py runs it.
+    "by_hand/question: qlop keep",  # It edits a manifest; tests/laws/edits/keep.py runs it.
     "by_hand/question: qlop suspend",  # tests/rules/by_hand/test_bad_days.py runs it.
-    "new_vmid/references: qlop import",  # The same.
+    "new_vmid/references: qlop keep",  # The same.
     "reverts/kept_values: commands",  # Lines for a manifest; tests/rules/reverts writes them.
     "disk_moves/freeing: qlop approve",  # tests/inherited/test_disk_moves.py runs it.
     "restore_tests/restore_proof: qlop test-copy",  # It ends nothing; tests/released runs it.

@@ -94,7 +94,7 @@ def test_questions_keep_their_ids_and_can_be_answered(tmp_path: Path):
 
         for name in ("dc2", "erp-app", "lis", "wiki"):
             site.type(f"qlop approve {asked[name]}")
-        site.type("qlop import unifi")
+        site.type("qlop keep unifi")
         site.type("qlop forget print", answer="print")
         site.push("Keep the memory of unifi, and forget print")
         site.sleep_through(300)

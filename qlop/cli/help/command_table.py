@@ -40,7 +40,7 @@ GROUPS = {
         "fleet": ("state.fleet.application", "Work with clusters that share a repository"),
     },
     "ownership": {
-        "import": ("ownership.import_.import_guests", "Write manifests for guests, or keep a change from the GUI"),
+        "import": ("ownership.import_.import_guests", "Write manifests for existing guests"),
         "adopt": ("ownership.adopt.adopt", "Manage existing guests that match their manifests"),
         "release": ("ownership.adopt.release", "Stop managing guests"),
         "forget": ("ownership.forget.forget", "Say that a guest was deleted on purpose"),

@@ -8,14 +8,11 @@ from pathlib import Path
 
 from qlop.adapters.settings.settings import Settings
 from qlop.adapters.system import atomic_file
-from qlop.cli import options, terminal
 from qlop.cli.terminal import CommandError
-from qlop.cycle.controller.keep.live_guest import LiveGuest
-from qlop.cycle.controller.keep.patch import patch_for
 from qlop.manifest.export import write_manifests
 from qlop.manifest.load import load
 from qlop.model.desired.manifest_files import SourceTree
-from qlop.model.desired.patch import Patch, Wishes
+from qlop.model.desired.patch import Patch
 from qlop.model.messages.text import first_names
 from qlop.model.text.json_value import Document
 from qlop.model.text.line import Line, Span, Tone, line
@@ -50,40 +47,6 @@ def own_directory(settings: Settings, checkout: Path | None, cluster: str) -> Pa
         message = f"the manifests come from {git.url}, and {root} has no Cluster {cluster}"
         raise CommandError(message, remedy)
     return root
-
-
-def keep(
-    settings: Settings,
-    root: Path,
-    live: LiveGuest,
-    wishes: Wishes,
-    *,
-    dry_run: bool,
-    as_json: bool,
-) -> int:
-    """Edit the manifest in ``root``, show the result, and return the exit code."""
-    tree = tree_process.load(root)
-    folder = settings.git.path if settings.git is not None else ""
-    patch = patch_for(tree, live, wishes, folder=folder or "")
-    is_written = bool(patch.diff) and not dry_run
-    if is_written:
-        replace_file(root, tree, patch.file, patch.content)
-    if as_json:
-        terminal.show_json(patch_document(patch, root, is_written=is_written))
-    elif not patch.problem:
-        names = [patch.guest] if patch.diff else []
-        then = next_lines(names, dry_run=dry_run, must_push=settings.git is not None)
-        terminal.show([*patch_lines(patch), *then])
-    if patch.problem:
-        raise error_of(patch, root)
-    return options.CONVERGED if patch.is_complete else options.HELD
-
-
-def error_of(patch: Patch, root: Path) -> CommandError:
-    """Return the problem of a patch, with the lines that a person can write instead."""
-    lines = "".join(f"\n  {one}" for one in patch.lines)
-    remedy = lines and f"To keep the changes, {root / patch.file} needs this below spec:{lines}"
-    return CommandError(f"{patch.problem} Nothing was written.", remedy)
 
 
 def replace_file(root: Path, tree: SourceTree, file: str, content: bytes) -> None:
@@ -143,4 +106,6 @@ def patch_document(patch: Patch, root: Path, *, is_written: bool) -> Document:
         "notes": [*patch.notes],
         "problem": patch.problem,
         "lines": [*patch.lines],
+        "commit": patch.commit or None,
+        "next_step": patch.next_step,
     }

@@ -95,13 +95,10 @@ def run(
         patch, root = offer.patch, own.root if own else Path()
         patches.append(patch)
         is_written = _is_edit(patch) and not how.dry_run
-        document = import_changes.patch_document(patch, root, is_written=is_written)
-        documents.append(
-            {**document, "commit": patch.commit or None, "next_step": patch.next_step}
-        )
+        documents.append(import_changes.patch_document(patch, root, is_written=is_written))
         if patch.problem:
-            error = import_changes.error_of(patch, root)
-            terminal.show_error(f"{name}: {error}", error.remedy)
+            remedy = _remedy(patch, root, is_own=own is not None)
+            terminal.show_error(f"{name}: {patch.problem} Nothing was written.", remedy)
         elif not as_json:
             terminal.show(import_changes.patch_lines(patch))
     if any(one.commit is not None for one in patches):
@@ -117,6 +114,14 @@ def run(
     if all(one.is_complete and not one.problem for one in patches):
         return options.CONVERGED
     return options.ERROR if all(one.problem for one in patches) else options.HELD
+
+
+def _remedy(patch: Patch, root: Path, *, is_own: bool) -> str:
+    """Return what a person can do instead of an edit that has failed."""
+    if not (is_own or patch.file):  # The daemon did not get as far as an edit.
+        return "To edit your own copy of the manifests instead, add --checkout DIR"
+    lines = "".join(f"\n  {text}" for text in patch.lines)
+    return lines and f"To keep the changes, {root / patch.file} needs this below spec:{lines}"
 
 
 def _is_edit(patch: Patch) -> bool:

@@ -36,6 +36,7 @@ class Request:
     remounts: bool
     """It mounts a disk that a person may have unmounted."""
     needs_force: bool
+    needs_own_answer: bool
 
     def has_impact(self, impact: Impact) -> bool:
         """Return whether the change has exactly this impact."""
@@ -99,6 +100,7 @@ def _request(document: Mapping[str, Plain]) -> Request:
         leaves_disk=bool(document.get("leaves_disk")),
         remounts=bool(document.get("remounts")),
         needs_force=bool(document.get("needs_force")),
+        needs_own_answer=bool(document.get("needs_own_answer")),
     )
 
 

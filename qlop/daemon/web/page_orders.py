@@ -47,11 +47,10 @@ from qlop.model.text.json_value import iso_text
 from qlop.model.text.stops_all import STOPS_ALL_ADVICE
 from qlop.model.times.local_time import parse_typed, within_calendar
 from qlop.model.units import parse_span
-from qlop.reporting.descriptions.request import undoes_change_by_hand
+from qlop.reporting.descriptions.request import asked_about, undoes_change_by_hand
 from qlop.reporting.problems import accepted
 from qlop.reporting.problems.find import problems_of
 from qlop.reporting.render.page.approvals import tonight
-from qlop.reporting.render.plan import asked_about
 from qlop.reporting.telemetry.clock import SystemIds
 
 Form = Mapping[str, str]

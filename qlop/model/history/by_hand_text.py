@@ -12,6 +12,7 @@ from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.option import base_of
 from qlop.model.guest.option_table import DISK_BASES
 from qlop.model.history.by_hand import NOT_KNOWN, SIZE, HandChange, HandState, Watched
+from qlop.model.messages.remedy import Command, command
 from qlop.model.messages.text import short
 from qlop.model.times.local_time import utc_text
 
@@ -61,7 +62,14 @@ def way_back(guest: Watched, changes: Iterable[HandChange]) -> str:
     if not undone:
         return ""
     notes = " --notes" if _NOTES in undone else ""
-    return f"To bring it back: `qlop import {guest.name} --undone{notes}`."
+    return f"To bring it back: `qlop keep {guest.name} --undone{notes}`."
+
+
+def command_to_keep(guest: Watched) -> Command:
+    """Return the command that keeps the changes by hand of a guest."""
+    if all(change.is_certain for change in guest.open):
+        return command("qlop", "keep", guest.name)
+    return command("qlop", "keep", guest.name, "--force")
 
 
 def next_stop(undone: Iterable[HandChange]) -> str:

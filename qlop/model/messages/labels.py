@@ -9,19 +9,20 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
+from qlop.model.messages.guest_commands import FOR_ONE, FOR_SEVERAL
 from qlop.model.messages.text import first_names
 from qlop.model.value_class import value_class
 
 _WORD = r"[a-z0-9][a-z0-9-]*"
-_COMMANDS = "accept|approve|backups?|explain|forget|history|import|keep|restart|restore|revoke|snapshot|suspend|undo"
-"""These take a guest as their first argument."""
 _MARK = re.compile(
-    rf"(?P<command>`qlop (?:{_COMMANDS}) )(?P<argument>{_WORD})(?P<rest>(?: [^`]*)?`)"
+    r"`qlop (?P<verb>[a-z-]+) (?P<arguments>[^`]*)`"
     r"|`[^`]*`"
     rf"|(?<![\w./@:=-])(?P<name>{_WORD}) \((?P<vmid>\d+)\)"
     rf"|\b(?P<first_vmid>\d+) \((?P<last_name>{_WORD})\)"
 )
 """A text marks a guest as the argument of a command, as ``NAME (VMID)``, or as ``VMID (NAME)``."""
+_ARGUMENT = re.compile(r"'[^']*'|(?:-|&&).*|\S+")
+"""The first option, or a further command, ends the arguments."""
 _PARTS = frozenset({"access", "backup-job", "survive"})
 _EXPLAINED_MAX = 3
 
@@ -70,12 +71,17 @@ class Labels:
         be read days later.
         """
 
+        def argument(word: re.Match[str]) -> str:
+            label = self.guests.get(word[0])
+            return word[0] if label is None else label.argument(is_lasting=is_lasting)
+
         def shown(mark: re.Match[str]) -> str:
-            label = self.guests.get(mark["argument"] or mark["name"] or mark["last_name"])
+            if mark["verb"] in FOR_ONE | FOR_SEVERAL:
+                count = 1 if mark["verb"] in FOR_ONE else 0
+                return f"`qlop {mark['verb']} {_ARGUMENT.sub(argument, mark['arguments'], count)}`"
+            label = self.guests.get(mark["name"] or mark["last_name"])
             if label is None:
                 return mark[0]
-            if mark["command"]:
-                return mark["command"] + label.argument(is_lasting=is_lasting) + mark["rest"]
             if mark["vmid"] == str(label.vmid):
                 return f"{label.name} ({label.vmid})"
             if mark["first_vmid"] == str(label.vmid):

@@ -12,6 +12,7 @@ from datetime import datetime, timedelta
 from operator import itemgetter
 from typing import Final
 
+from qlop.model.messages.guest_commands import FOR_SEVERAL
 from qlop.model.subject import IN_GUEST_KINDS, parse_subject
 from qlop.model.units import counted
 from qlop.model.value_class import value_class
@@ -26,13 +27,11 @@ _COMPARED_MAX: Final = 50
 """An entry is compared with so many similar items, which limits the work in a large cluster."""
 
 _WORD = r"[a-z0-9][a-z0-9-]*"
-_TAKE_SEVERAL = "approve|adopt|forget|import|keep|release|restart|revoke|undo"
+_TAKE_SEVERAL = "|".join(sorted(FOR_SEVERAL - {"accept"}))
 _NAMES = rf"{_WORD}(?: {_WORD})*(?=`| --refuse`| --force`)"
 _ACCEPTED = rf"(?:'[^'`]+'|[\w./@-]+)(?= {_WORD} -r WHY`)"
 _TARGETS = rf"`qlop (?P<verb>(?P<accept>accept)|{_TAKE_SEVERAL}) (?P<targets>(?(accept){_ACCEPTED}|{_NAMES}))"
 """With another option, such as ``--emergency``, a command may take only one name."""
-_FOR_SEVERAL = {"import": "keep"}
-"""``qlop import`` takes one name. ``qlop keep`` does the same if the daemon may not write."""
 _PIECE = re.compile(
     rf"{_TARGETS}"
     r"|(?P<time>\d{4}-\d\d-\d\d \d\d:\d\d(?::\d\d)?) UTC"
@@ -74,12 +73,13 @@ def shared_causes[T](
     texts: Callable[[T], Sequence[str]],
     kind: Callable[[T], Hashable] = lambda _: None,
     remarks: Callable[[T], Sequence[str]] = lambda _: (),
+    alone: Collection[str] = (),
 ) -> list[SharedCause[T]]:
     """Return an item for each cause, in the order of the entries.
 
     ``texts`` must return all that the view shows of an entry, except the ``remarks``. Those, such
     as hints, may differ within an item. Entries of different ``kind`` stay apart.
-    An entry without a subject is merged only with its exact copies.
+    So do those of the guests in ``alone``. An entry without a subject is merged only with its exact copies.
     """
     listed = [(entry, subject(entry)) for entry in entries]
     guests = {guest_of(name) for _, name in listed}
@@ -95,7 +95,8 @@ def shared_causes[T](
         pieces = [piece for split in splits for piece in split.pieces]
         member = _Member(entry, name, guest_of(name), own, pieces, tuple(remarks(entry)))
         shape = tuple(split.shape for split in splits) if name else own
-        candidates = similar.setdefault((kind(entry), bool(name), shape), [])
+        apart = member.guest if member.guest in alone else ""
+        candidates = similar.setdefault((kind(entry), apart, bool(name), shape), [])
         if not any(group.takes(member) for group in candidates[-_COMPARED_MAX:]):
             groups.append(_Group(splits, [member], _ways_of(member)))
             candidates.append(groups[-1])
@@ -311,9 +312,8 @@ def _common(column: Sequence[_Piece]) -> str:
     if len(different) == 1:
         return column[0].text
     if column[0].kind == "targets":
-        verb = column[0].verb
         targets = dict.fromkeys(word for piece in column for word in shlex.split(piece.value))
-        return shlex.join((_FOR_SEVERAL.get(verb, verb), *targets))
+        return shlex.join((column[0].verb, *targets))
     if column[0].kind == "time":
         return f"about {min(different)}"
     return "VMID" if column[0].kind == "vmid" else EACH_GUEST

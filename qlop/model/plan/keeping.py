@@ -18,8 +18,6 @@ class Obstacle:
     why: str
     is_outage: bool = False
     """It may end without a person."""
-    stops_daemon: bool = False
-    """The daemon can't write for a person either."""
 
 
 @value_class

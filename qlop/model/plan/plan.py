@@ -39,7 +39,6 @@ from qlop.model.ids import (
     VmId,
 )
 from qlop.model.messages.finding import Finding
-from qlop.model.messages.remedy import Command, command
 from qlop.model.observed.address_report import CardAddress
 from qlop.model.observed.own_machine import OwnMachine
 from qlop.model.observed.state import Observed, ObservedBackup, ObservedGuest
@@ -126,18 +125,6 @@ class PlanInput:
         if self.absence is not None and self.absence.signs:
             return "qlop went back in time, and writes no manifest until you have confirmed its state."
         return self.writing.refusal
-
-    def command_to_keep(self, guest: Watched) -> Command:
-        """Return the command that keeps the changes by hand of a guest."""
-        obstacle = self.writing.obstacle_of(guest)
-        stops_daemon = obstacle is not None and obstacle.stops_daemon
-        if self.why_unwritable or stops_daemon:
-            verb = "import"  # `qlop keep` needs a daemon that can write the manifest.
-        else:
-            verb = "keep"
-        if all(change.is_certain for change in guest.open):
-            return command("qlop", verb, guest.name)
-        return command("qlop", verb, guest.name, "--force")
 
     @property
     def cluster_now(self) -> datetime:

@@ -3,13 +3,18 @@
 from collections.abc import Iterable, Mapping
 
 from qlop.model.action.action import (
+    AddObject,
+    Creation,
+    DestroyGuest,
     MarkForReplacement,
     RebootGuest,
+    RemoveObject,
 )
 from qlop.model.action.action_id import action_name
 from qlop.model.guest import wording
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.wording import Wording
+from qlop.model.messages.shared_cause import guest_of
 from qlop.model.messages.text import short, short_pair
 from qlop.model.plan import change_text
 from qlop.model.plan.plan import Change, Planned, PlannedAction, TrippedFuse
@@ -90,6 +95,25 @@ def hint_lines(hints: Iterable[str], indent: str) -> list[Line]:
 def undoes_change_by_hand(planned: Planned) -> bool:
     """Return whether a request is the question "Keep it, or undo it?"."""
     return bool(planned.around) or (isinstance(planned, PlannedAction) and planned.is_by_hand)
+
+
+def asked_about(planned: Planned) -> str:
+    """Return the subject of a request. For an edited job or rule, that is its guest."""
+    return planned.around.guest if planned.around else planned.action.subject
+
+
+def needs_own_answer(planned: Planned) -> bool:
+    """Return whether a request loses data, undoes a change in PVE, creates or destroys."""
+    if isinstance(planned.action, Creation | DestroyGuest | AddObject | RemoveObject):
+        return True
+    return planned.impact is Impact.DATA_LOSS or undoes_change_by_hand(planned)
+
+
+def answered_alone(waiting: Iterable[Planned]) -> frozenset[str]:
+    """Return the guests with such a request. In no view do they share an item, and so a command."""
+    return frozenset(
+        guest_of(asked_about(planned)) for planned in filter(needs_own_answer, waiting)
+    )
 
 
 def change_lines(changes: Iterable[tuple[Change, Wording]], indent: str) -> list[Line]:

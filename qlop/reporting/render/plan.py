@@ -26,7 +26,7 @@ from qlop.model.formats.stored_text import stored_fields
 from qlop.model.guest.build_mark import template_in_name
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import ActionId, SubjectId
-from qlop.model.messages.shared_cause import SharedCause, guest_of, shared_causes
+from qlop.model.messages.shared_cause import SharedCause, shared_causes
 from qlop.model.orders.orders import approval_id
 from qlop.model.outcomes.key_outcome import KeyOutcome
 from qlop.model.plan import change_text
@@ -37,7 +37,6 @@ from qlop.model.plan.plan import (
     PlannedAction,
     PlannedObject,
     TrippedFuse,
-    losing_data,
 )
 from qlop.model.status.needs import Need, need_of
 from qlop.model.text.json_value import Document, json_value
@@ -59,11 +58,14 @@ from qlop.reporting.descriptions.request import (
     IMPACT_TONES,
     IMPACT_WORDS,
     SYMBOL_TONES,
+    answered_alone,
     approval_details,
+    asked_about,
     change_lines,
     held_by,
     hint_lines,
     impact_span,
+    needs_own_answer,
     network_lines,
     undoes_change_by_hand,
 )
@@ -275,14 +277,9 @@ def shared_holds(
     subject: Callable[[tuple[SubjectVerdict, Held]], str],
 ) -> list[SharedCause[tuple[SubjectVerdict, Held]]]:
     """Return the holds by cause. Their texts are the message and the remedy."""
-    losing = losing_data(plan.awaiting_approval)
-
-    def kind(pair: tuple[SubjectVerdict, Held]) -> str:
-        guest = guest_of(pair[0].subject)
-        return guest if guest in losing else ""
-
+    alone = answered_alone(plan.awaiting_approval)
     return shared_causes(
-        held, subject=subject, texts=lambda pair: (pair[1].message, pair[1].remedy), kind=kind
+        held, subject=subject, texts=lambda pair: (pair[1].message, pair[1].remedy), alone=alone
     )
 
 
@@ -296,7 +293,7 @@ def fuse_lines(fuses: Iterable[TrippedFuse]) -> list[Line]:
     return lines
 
 
-def approval_lines(waiting: Iterable[Planned]) -> list[Line]:
+def approval_lines(waiting: Sequence[Planned]) -> list[Line]:
     """Return the actions that wait for approval: the id, the reason and the changes."""
     indent = "            "
 
@@ -316,8 +313,8 @@ def approval_lines(waiting: Iterable[Planned]) -> list[Line]:
         waiting,
         subject=asked_about,
         texts=lambda planned: (*_texts_in(body(planned)), command(planned)),
-        kind=lambda planned: planned.id if planned.impact is Impact.DATA_LOSS else None,
         remarks=lambda planned: () if undoes_change_by_hand(planned) else planned.hints,
+        alone=answered_alone(waiting),
     )
     lines: list[Line] = []
     for cause in causes:
@@ -344,11 +341,6 @@ def _with_texts(lines: Iterable[Line], texts: Iterable[str]) -> list[Line]:
     """Return the lines with other texts, one for each span."""
     rest = iter(texts)
     return [tuple(Span(next(rest), span.tone) for span in spans) for spans in lines]
-
-
-def asked_about(planned: Planned) -> str:
-    """Return the subject of a request. For an edited job or rule, that is its guest."""
-    return planned.around.guest if planned.around else planned.action.subject
 
 
 def _approved_lines(planned: Planned) -> list[Line]:
@@ -380,6 +372,7 @@ def approval_document(planned: Planned) -> Document:
         "leaves_disk": isinstance(planned, PlannedAction) and planned.leaves_disk,
         **({"remounts": True} if _remounts(planned) else {}),
         **({"needs_force": True} if _needs_force(planned) else {}),
+        **({"needs_own_answer": True} if needs_own_answer(planned) else {}),
         **({"guest": planned.around.guest} if planned.around else {}),
         "text": [*plain(_approved_lines(planned)).splitlines()],
         **({"hints": [*planned.hints]} if planned.hints else {}),

@@ -27,7 +27,7 @@ from qlop.model.times.local_time import with_local_times
 from qlop.model.units import counted
 from qlop.model.verdict import Hold, SubjectVerdict, held_in
 from qlop.reporting.descriptions.action import planned_text
-from qlop.reporting.descriptions.request import IMPACT_WORDS, networks_of
+from qlop.reporting.descriptions.request import IMPACT_WORDS, answered_alone, networks_of
 from qlop.reporting.render.changed_keys import key_markdown
 from qlop.reporting.render.finding import once_each
 from qlop.reporting.render.lookahead import new_actions
@@ -199,7 +199,8 @@ def _summary(worst: Mapping[SubjectId, Impact]) -> list[str]:
 
 def _table(planned: list[Planned], preview: Preview) -> list[str]:
     """Return a row for the subjects with equal changes, the worst impact first."""
-    waiting = {one.id for one in preview.plan.awaiting_approval} if preview.plan else set()
+    requests = preview.plan.awaiting_approval if preview.plan else ()
+    waiting = {request.id for request in requests}
     templates = _template_rows([step for step in planned if step.id not in waiting], preview.plan)
     # Each change has its text, and the command that approves it.
     changes = {name: [(text, "") for text in texts] for name, texts in templates.items()}
@@ -227,6 +228,7 @@ def _table(planned: list[Planned], preview: Preview) -> list[str]:
         texts=lambda name: [*chain(*dict.fromkeys(changes[name]))],
         kind=lambda name: name if stands_alone(steps.get(name, ())) else worst[name],
         remarks=downtime,
+        alone=answered_alone(requests),
     )
     rows = []
     for cause in causes:

@@ -128,7 +128,8 @@ def _with_branch(asked: Keeping, branch: OwnBranch) -> Keeping:
 
 def _remedy(builder: PlanBuilder, live: Fields, found: Watched) -> str:
     """Return the sentence with the command that keeps the open changes."""
-    keep, unshared = builder.inputs.command_to_keep(found), _unshared(builder, live, found)
+    keep = by_hand_text.command_to_keep(found)
+    unshared = _unshared(builder, live, found)
     if not unshared:
         return Remedy("Keep it: ", keep, ".")
     if POWER in unshared:  # With --all-replicas, qlop would stop the whole service.

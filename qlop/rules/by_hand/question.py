@@ -123,7 +123,7 @@ def before_replacement(
     return Proposal.hold(
         Hold.REPLACEMENT,
         "The replacement waits, because the new guest would not have the changes made in PVE.",
-        f"First keep them with `qlop import {want.name}`, or approve undoing them.",
+        f"First keep them with `qlop keep {want.name}`, or approve undoing them.",
     )
 
 

@@ -4,6 +4,7 @@ from dataclasses import replace
 
 from qlop.model.desired.change_policy import ChangeMode
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.history.by_hand_text import command_to_keep
 from qlop.model.messages.remedy import Remedy
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.units import format_size
@@ -45,8 +46,6 @@ def writable(
     held = Held(
         reason=Hold.UNSUPPORTED_CHANGE,
         message=f"In PVE, {' and '.join(texts)}. qlop does not undo this.",
-        remedy=Remedy(
-            "Write it into the manifest: ", builder.inputs.command_to_keep(watched), "."
-        ),
+        remedy=Remedy("Write it into the manifest: ", command_to_keep(watched), "."),
     )
     return replace(want, disks=tuple(disks.values())), [held]

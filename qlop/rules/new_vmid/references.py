@@ -62,12 +62,12 @@ class References:
             yield (
                 f"{by_hand_text.changed(found, changes)}. A restored guest keeps these settings,"
                 " and qlop asks again. Its disks and secrets are those of the backup. To keep"
-                f" these changes for good, first run `qlop import {self._want.name}`."
+                f" these changes for good, first run `qlop keep {self._want.name}`."
             )
         elif changes := [one for one in found.open if one.field != POWER]:
             yield (
                 f"{by_hand_text.changed(found, changes)}. The next guest gets the values of the"
-                f" manifest. To keep these changes, first run `qlop import {self._want.name}`."
+                f" manifest. To keep these changes, first run `qlop keep {self._want.name}`."
             )
 
     def _jobs(self) -> Iterator[str]:

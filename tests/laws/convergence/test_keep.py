@@ -1,4 +1,4 @@
-"""Law: after any edits in PVE, `qlop import NAME` gives an empty plan, and no guest is changed."""
+"""Law: after any edits in PVE, `qlop keep NAME` gives an empty plan, and no guest is changed."""
 
 import pytest
 from hypothesis import Phase, given, settings

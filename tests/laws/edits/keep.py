@@ -1,4 +1,4 @@
-"""The oracle *keep*: after any edits in PVE, `qlop import NAME` gives an empty plan, and no guest is changed.
+"""The oracle *keep*: after any edits in PVE, `qlop keep NAME` gives an empty plan, and no guest is changed.
 
 A sequence is a start, commits, and edits in PVE: ``vm; set cpu.cores 2; edit cores=4; detach scsi1``.
 People make each edit in all replicas. Three more words may follow the name of the start. With ``down``

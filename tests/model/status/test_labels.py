@@ -26,6 +26,12 @@ LABELS = Labels(
         ("VM 106 (nas) no longer exists.", "VM 106 (files) no longer exists."),
         ("write 3 files in files (105)", "write 3 files in Old.lan (105)"),
         ("`qlop undo files`, `qlop keep nas`", "`qlop undo Old.lan`, `qlop keep 106`"),
+        ("`qlop approve files erp nas --refuse`", "`qlop approve Old.lan erp 106 --refuse`"),
+        ("`qlop release nas files`", "`qlop release 106 Old.lan`"),
+        ("`qlop output nas`, `qlop recreate nas`", "`qlop output 106`, `qlop recreate 106`"),
+        ("`qlop snapshot files nas`", "`qlop snapshot Old.lan nas`"),
+        ("`qlop accept 'a files (7)' nas -r files`", "`qlop accept 'a files (7)' 106 -r files`"),
+        ("`qlop keep nas && cd files`", "`qlop keep 106 && cd files`"),
     ],
 )
 def test_name_is_replaced_once(text, shown):
@@ -42,6 +48,8 @@ def test_name_is_replaced_once(text, shown):
         "Write it in files.yaml.",
         "guestName files -> Old.lan",
         "`qlop rename files old`",
+        "`qlop import files`",
+        "`qlop restore --node files`",
         "Storage nas is full.",
         "Guest files-2 is missing.",
     ],

@@ -3,9 +3,12 @@
 import re
 from dataclasses import replace
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from qlop.cli.commands.orders import approval_review
+from qlop.cycle.command_rules.waiting import requests_in
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import ActionId
 from qlop.model.text.line import plain
@@ -16,10 +19,12 @@ from qlop.reporting.notify.texts import told
 from qlop.reporting.problems.find import problems_of
 from qlop.reporting.render.page.guests import Filter
 from qlop.reporting.render.page.overview import overview
-from qlop.reporting.render.plan import plan_lines
+from qlop.reporting.render.plan import approval_document, plan_lines
+from qlop.reporting.render.preview_markdown import preview_markdown
 from qlop.reporting.render.status.situation import situation_of
 from tests.reporting.render import worlds
 from tests.reporting.render.test_briefing import part
+from tests.reporting.render.test_preview_markdown import PREVIEW
 from tests.reporting.render.test_status import GOOD, text_of
 
 GUESTS = GOOD.subjects[:6]
@@ -96,13 +101,39 @@ def test_wait_stands_under_the_item_that_it_follows():
     assert parts["waits"]["count"] == 1
 
 
-def test_approvals_that_lose_data_share_no_command():
-    requests = tuple(reboot(guest, Impact.DATA_LOSS) for guest in GUESTS[:2])
-    status = replace(GOOD, subjects=GUESTS, awaiting_approval=requests)
+def destroy(guest):
+    action = replace(worlds.DESTROY.action, subject=guest.name, vmid=guest.vmid, node=guest.node)
+    return replace(reboot(guest), action=action)
 
-    assert part(text_of(status), "NEEDS YOU").count("`qlop approve") == 2
-    assert page_parts(status)["approvals"]["total"] == 2
+
+@pytest.mark.parametrize(
+    ("request_of", "items"),
+    [
+        pytest.param(reboot, 1, id="reboot"),
+        pytest.param(lambda guest: reboot(guest, Impact.DATA_LOSS), 2, id="loses-data"),
+        pytest.param(lambda guest: replace(reboot(guest), is_by_hand=True), 2, id="undoes"),
+        pytest.param(destroy, 2, id="destroys"),
+    ],
+)
+def test_all_views_agree_on_the_requests_that_stay_alone(request_of, items, capsys):
+    requests = tuple(map(request_of, GUESTS[:2]))
+    status = replace(GOOD, subjects=GUESTS, awaiting_approval=requests)
     plan = replace(worlds.QUIET, awaiting_approval=requests)
+
+    approval_review.show(requests_in([*map(approval_document, requests)]), as_json=False)
+
+    assert capsys.readouterr().out.count("memory is pending") == items
+    assert f"NEEDS YOU ({items})" in text_of(status)
+    assert page_parts(status)["approvals"]["total"] == items
+    assert plain(plan_lines(plan)).count("because memory is pending") == items
+    assert preview_markdown(replace(PREVIEW, plan=plan)).count("\n| app-") == items
+
+
+def test_guest_that_is_to_be_destroyed_shares_none_of_its_requests():
+    first, second = GUESTS[:2]
+    loss = replace(destroy(first), id=ActionId("app-0/destroy/cc"), reason="it is old")
+    plan = replace(worlds.QUIET, awaiting_approval=(reboot(first), reboot(second), loss))
+
     assert plain(plan_lines(plan)).count("because memory is pending") == 2
 
 

@@ -112,9 +112,9 @@ def test_paused_guest_is_not_offered_to_the_import(site, options):
     site.call("POST", f"/nodes/{guest(site).node}/qemu/10000/status/suspend", **options)
 
     said = site.qlop("status", None)
-    site.qlop("import db", None)
+    site.qlop("keep db", None)
 
-    assert "qlop import" not in said
+    assert "qlop keep" not in said
     assert manifest.read_text() == before
     site.follow(said, "suspend db", "")
 
@@ -136,7 +136,7 @@ def test_swap_names_a_change_by_hand_and_its_undo_does_not_lose_it(tmp_path):
     assert "keeps these settings, and qlop asks again" in site.qlop(f"{SWAP} --dry-run", 2)
     site.qlop(SWAP, None), site.qlop(UNDO, None), site.qlop("apply", None)
 
-    assert "tags: [a, b]" in site.qlop("import db --undone --dry-run", None)
+    assert "tags: [a, b]" in site.qlop("keep db --undone --dry-run", None)
 
 
 def test_backups_of_a_deleted_guest_are_not_shown_for_an_adopted_one_with_its_vmid(tmp_path):
@@ -157,7 +157,7 @@ def test_change_that_a_commit_has_brought_back_is_no_longer_offered(tmp_path):
     site.configure(10000, tags="qlop;a;b"), site.qlop("apply")
     assert "--undone" in site.qlop("status --all", None)
 
-    site.qlop("import db --undone"), site.qlop("apply")
+    site.qlop("keep db --undone"), site.qlop("apply")
 
     assert "--undone" not in site.qlop("status --all", None)
 
@@ -184,7 +184,7 @@ def test_change_that_is_imported_before_a_swap_reaches_the_restored_guest(tmp_pa
     site.days("good")
     site.configure(10000, tags="qlop;a;b")
 
-    site.follow(site.qlop(f"{SWAP} --dry-run", 2), "import db", "")
+    site.follow(site.qlop(f"{SWAP} --dry-run", 2), "keep db", "")
     site.qlop(SWAP, None)
 
     assert "b" in site.world.guests[10001].config["tags"].split(";")

@@ -61,7 +61,7 @@ def test_memory_and_disk_are_named_and_the_memory_stays_until_one_approval_undoe
     status = site.qlop("status")
 
     assert f"by {PERSON}: memory 1GiB -> 2GiB; new disk scsi2, 50GiB" in status
-    assert "Keep it: `qlop import db`. Undo it: `qlop undo db` (needs a reboot)." in status
+    assert "Keep it: `qlop keep db`. Undo it: `qlop undo db` (needs a reboot)." in status
     site.qlop("apply", 3)
     assert (guest(site).config["memory"], guest(site).pending) == ("2048", {})
     site.follow(status, "undo db", "")
@@ -278,7 +278,7 @@ def test_question_and_history_follow_a_rename(site):
     site.qlop("apply", 3)
     site.qlop("rename db lis", None)
 
-    assert "tags [a] -> [b]. remedy: Keep it: `qlop import lis`" in site.qlop("apply", 3)
+    assert "tags [a] -> [b]. remedy: Keep it: `qlop keep lis`" in site.qlop("apply", 3)
     assert "lis was changed in PVE" in site.qlop("history lis")
 
 
@@ -303,7 +303,7 @@ def test_new_disk_is_shown_while_a_commit_waits_for_its_approval(undoing):
     undoing.edit("cores: 1", "cores: 2")
     undoing.configure(10000, scsi2="local-lvm:50")
 
-    assert "new disk scsi2, 50GiB. Keep it: `qlop import db`" in undoing.qlop("status")
+    assert "new disk scsi2, 50GiB. Keep it: `qlop keep db`" in undoing.qlop("status")
 
 
 def test_password_in_the_notes_is_not_recorded(undoing):

@@ -33,7 +33,7 @@ def test_other_tags_without_the_own_one_can_be_kept(tmp_path):
     site = Clinic(tmp_path, vm(more=ASK + "tags: [a],"))
     site.configure(10000, tags="b")
 
-    site.follow(site.qlop("apply", 3), "import db", ""), site.qlop("apply")
+    site.follow(site.qlop("apply", 3), "keep db", ""), site.qlop("apply")
 
     assert site.world.guests[10000].config["tags"] == "b;qlop"
 
@@ -57,6 +57,6 @@ def test_line_below_the_mark_is_kept_as_it_is(tmp_path, line):
     site.configure(10000, description=f"{guest.config['description'].rstrip()}\n{line}")
     notes = guest.config["description"]
 
-    site.qlop("apply"), site.qlop("import db --notes"), site.qlop("apply")
+    site.qlop("apply"), site.qlop("keep db --notes"), site.qlop("apply")
 
     assert guest.config["description"] == notes

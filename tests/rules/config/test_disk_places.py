@@ -63,7 +63,7 @@ def test_disk_that_was_grown_or_moved_in_pve_has_one_advice(calls):
     steps = [(100 * n, "hand", call) for n, call in enumerate(calls, 1)]
     held = held_in(play(steps, until=400, web=[ASK, DISKS]).last.status.guest_named("web").verdict)
     assert held.reason is Hold.UNSUPPORTED_CHANGE
-    assert commands_in(held.remedy) == (command("qlop", "import", "web"),)
+    assert commands_in(held.remedy) == (command("qlop", "keep", "web"),)
 
 
 def test_commit_that_shrinks_a_disk_is_a_loss_of_data():

@@ -13,7 +13,7 @@ from qlop.cycle.command_rules import approving
 from qlop.cycle.command_rules.waiting import Request
 from qlop.model.action.action_id import action_name
 from qlop.model.action.verb import Verb
-from qlop.model.messages.shared_cause import shared_causes
+from qlop.model.messages.shared_cause import guest_of, shared_causes
 from qlop.model.text.line import line
 from qlop.model.value_class import value_class
 from qlop.sources import user_clone
@@ -130,15 +130,15 @@ def also_approved(left_out: Iterable[Request], *, may_ask: bool) -> list[Request
     return approved
 
 
-def show(requests: Iterable[Request], *, as_json: bool) -> None:
+def show(requests: Sequence[Request], *, as_json: bool) -> None:
     """Print the requests with their changes, and equal ones once."""
     write = terminal.show_on_stderr if as_json else terminal.show
     causes = shared_causes(
         requests,
         subject=lambda request: request.guest,
         texts=_without_hints,
-        kind=lambda request: request.id if request.loses_data else None,
         remarks=_hints,
+        alone={guest_of(request.guest) for request in requests if request.needs_own_answer},
     )
     for cause in causes:
         hints = (_HINT + hint for hint in cause.remarks)

@@ -37,7 +37,7 @@ def keep(
     """Keep the changes that people have made in PVE, by writing them into the manifests.
 
     With the setting `keep.write`, the daemon commits them, and --reason goes to the audit trail
-    only. Otherwise the command edits your own files.
+    only. Otherwise, or with --checkout, the command edits your own files.
     For a guest that was deleted in PVE, the command does what `qlop forget` does.
 
     For a guest that was removed from the manifests, the command cancels the removal and starts the
@@ -89,4 +89,4 @@ def _guests(state: State, typed: str) -> list[str]:
     """Return a guest, or the removed guests of a service. Replaced ones (``web@101``) stay off."""
     name = state.name_of(typed)
     removed = [one for one, (of, _) in state.orphans.items() if of == name and "@" not in one]
-    return [name] if name in state.orphans else removed or [name]
+    return [name] if name in state.guests else removed or [name]

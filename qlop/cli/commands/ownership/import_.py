@@ -1,10 +1,10 @@
-"""``qlop import``: write manifests for existing guests, and keep their changes by hand.
+"""``qlop import``: write manifests for existing guests that have none.
 
 Only an import with a NAME needs a cycle, so the modules of the cycle are imported late.
 """
 
 import asyncio
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from datetime import datetime
 from pathlib import Path
@@ -21,15 +21,13 @@ from qlop.cycle.command_rules import adopting
 from qlop.cycle.controller.importing import import_files, import_selection
 from qlop.cycle.controller.importing.import_files import Grouping, Import
 from qlop.cycle.controller.importing.import_selection import Choice
-from qlop.cycle.controller.keep.choice import managed_guest
-from qlop.cycle.controller.keep.live_guest import LiveGuest
+from qlop.cycle.controller.keep.choice import managed_guest, resolved
 from qlop.cycle.observer.observer import Observer
 from qlop.daemon.wiring import reading
 from qlop.features.discovery.run.listed import loaded_from
 from qlop.manifest.export import write_manifests
 from qlop.manifest.load import Loaded, load
 from qlop.model.desired.manifest_files import SourceTree
-from qlop.model.desired.patch import Wishes
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.observation_lag import as_of_observation
 from qlop.model.history.records import History
@@ -41,7 +39,6 @@ from qlop.model.observed.listed_checks import guests_of
 from qlop.model.observed.state import Observed
 from qlop.model.orders.active_orders import Orders
 from qlop.model.reading import Known
-from qlop.model.status.guest_names import AmbiguousNameError, resolve
 from qlop.model.text.json_value import Document
 from qlop.model.text.line import Line, Span, Tone, line
 from qlop.model.units import counted
@@ -58,24 +55,7 @@ NO_CLUSTER = "no-cluster"
 DEFAULT_CLUSTER = "pve"
 
 Name = Annotated[
-    str | None,
-    typer.Argument(
-        metavar="NAME",
-        help="A managed guest whose changes in PVE you want to keep, or an unmanaged"
-        " guest that needs a manifest.",
-    ),
-]
-More = Annotated[list[str] | None, typer.Argument(hidden=True, metavar="")]
-Undone = Annotated[
-    bool, typer.Option("--undone", help="With NAME: bring back the last change that qlop undid.")
-]
-AllReplicas = Annotated[
-    bool,
-    typer.Option(
-        "--all-replicas",
-        help="With NAME: write the values although the other replicas differ. All"
-        " replicas then get these values.",
-    ),
+    str | None, typer.Argument(metavar="NAME", help="An unmanaged guest that needs a manifest.")
 ]
 Checkout = Annotated[
     Path | None,
@@ -118,14 +98,7 @@ GroupBy = Annotated[
         "--group-by", help="Write one file for each guest, for each pool, or for each node."
     ),
 ]
-Force = Annotated[
-    bool,
-    typer.Option(
-        "--force",
-        help="Overwrite existing files. For a managed guest, write all values that it"
-        " has in PVE, even if they overwrite a commit that still waits.",
-    ),
-]
+Force = Annotated[bool, typer.Option("--force", help="Overwrite existing files.")]
 ClusterOption = Annotated[
     str,
     typer.Option(
@@ -138,7 +111,6 @@ ClusterOption = Annotated[
 
 def import_guests(
     name: Name = None,
-    more: More = None,
     *,
     everything: All = False,
     pool: Pools = None,
@@ -150,8 +122,6 @@ def import_guests(
     group_by: GroupBy = Grouping.GUEST,
     force: Force = False,
     notes: options.Notes = False,
-    undone: Undone = False,
-    all_replicas: AllReplicas = False,
     checkout: Checkout = None,
     dry_run: DryRun = False,
     cluster: ClusterOption = DEFAULT_CLUSTER,
@@ -161,16 +131,14 @@ def import_guests(
 ) -> int:
     """Write manifests for existing guests, and check that adopting them changes nothing.
 
-    For a managed guest, `qlop import NAME` writes what people have changed in PVE into its
-    manifest. The command changes nothing in the cluster, and commits nothing. If you select guests
-    with several options, a guest must match all of them.
+    The command changes nothing in the cluster, and commits nothing. If you select guests with
+    several options, a guest must match all of them. For a change of a managed guest, use `qlop keep`.
 
-    Exit codes: 0 all guests have a manifest, 3 some guests or changes were left out (the command
-    says why), 1 no manifest was written.
+    Exit codes: 0 all guests have a manifest, 3 some guests were left out (the command says why),
+    1 no manifest was written.
     """
-    _check_one_name(name, more or ())
     has_choice = bool(everything or pool or tag or node or vmid)
-    _check_usage(name, has_choice=has_choice, is_for_one=bool(undone or all_replicas or checkout))
+    _check_usage(name, has_choice=has_choice, is_for_one=checkout is not None)
     choice = Choice(
         vmids=frozenset(map(VmId, vmid or ())),
         pools=frozenset(map(PoolId, pool or ())),
@@ -180,12 +148,8 @@ def import_guests(
     settings = options.settings_of(config, overrides)
     tree = _checked(_manifests_in_force(settings), profile or ())
     known_cluster = write_manifests.cluster_name(load(tree)) if name else ""
-    if name and known_cluster and (live := _managed(settings, name)) is not None:
-        if out is not None or profile:
-            raise typer.BadParameter(f"{live.name} has a manifest: leave out --out and --profile")
-        root = import_changes.own_directory(settings, checkout, known_cluster)
-        wishes = Wishes(undone=undone, everything=force, all_replicas=all_replicas, notes=notes)
-        return import_changes.keep(settings, root, live, wishes, dry_run=dry_run, as_json=as_json)
+    if name and known_cluster:
+        _refuse_managed(settings, name)
     if name and out is None:
         root = import_changes.own_directory(settings, checkout, known_cluster)
         tree = _checked(existing_manifests(root), profile or ())
@@ -285,19 +249,6 @@ def _with_listed_checks(observed: Observed, settings: Settings) -> Observed:
     return replace(observed, listed_checks=guests_of(entries or (), observed.guests))
 
 
-def _check_one_name(name: str | None, more: Sequence[str]) -> None:
-    if more:
-        keep, adopt = (command("qlop", verb, name, *more) for verb in ("keep", "adopt"))
-        raise typer.BadParameter(
-            Remedy(
-                "this command takes one NAME. To keep the changes of several guests: ",
-                keep,
-                ". To let qlop manage several new guests: ",
-                adopt,
-            )
-        )
-
-
 def _changed_lines(history: History) -> list[Line]:
     """Return the command for managed guests, which a selection of guests leaves out."""
     keep = command("qlop", "keep", "--all")
@@ -312,8 +263,7 @@ def _check_usage(name: str | None, *, has_choice: bool, is_for_one: bool) -> Non
         )
     if has_choice and (name or is_for_one):
         raise typer.BadParameter(
-            "NAME, --undone, --all-replicas and --checkout are for one guest. Leave out --all,"
-            " --pool, --tag, --node and --vmid"
+            "NAME and --checkout are for one guest. Leave out --all, --pool, --tag, --node and --vmid"
         )
 
 
@@ -336,19 +286,20 @@ def _checked(tree: SourceTree, profiles: Iterable[str]) -> SourceTree:
     return tree
 
 
-def _managed(settings: Settings, name: str) -> LiveGuest | None:
-    """Return the guest of the manifests that a person means, None if the name is not theirs."""
+def _refuse_managed(settings: Settings, name: str) -> None:
+    """Raise ``CommandError`` if a person means a guest that has a manifest."""
     from qlop.cli import read_cluster
     from qlop.cycle.controller.prediction.preview import problem_of
 
-    result, _ = read_cluster.read(settings)
+    result, _ = read_cluster.read(settings, names=[name])
     if result.inputs is None or result.plan is None or not result.status.quorate:
         raise CommandError(f"{problem_of(result)}; nothing was written")
-    try:
-        named = resolve(name, result.inputs, result.plan)
-    except AmbiguousNameError as error:
-        raise CommandError(str(error)) from None
-    return managed_guest(result.inputs, result.plan, named.name)
+    named = resolved(result.inputs, result.plan, name)
+    if managed_guest(result.inputs, result.plan, named.name) is not None:
+        raise CommandError(
+            f"{name} has a manifest already; nothing was written",
+            Remedy("To keep what people have changed in PVE: ", command("qlop", "keep", name)),
+        )
 
 
 def _vmid_of(name: str, observed: Observed) -> VmId:

@@ -139,7 +139,8 @@ def _managed(found: Ownership) -> dict[VmId, str]:
         for vmid in vmids
     }
     for (service, index), guest in found.owned.items():
-        managed[guest.vmid] = f"guest {index} of {service}"
+        keep = f"To keep its changes: `qlop keep {guest.vmid}`"
+        managed[guest.vmid] = f"guest {index} of {service}. {keep}"
     for (service, index), guest in found.successors.items():
         managed[guest.vmid] = f"the successor of guest {index} of {service}"
     for (service, index), guests in found.predecessors.items():

@@ -36,14 +36,15 @@ def vmids_of(inputs: PlanInput, plan: Plan, names: Sequence[str]) -> set[VmId]:
     """Return the guests to read again before ``chosen``. A large cluster has too many for all."""
     guests = [*inputs.desired.guests.values()]
     if names or len(guests) > READ_AGAIN_MAX:
-        meant = {_resolved(inputs, plan, one).name for one in names} or {*chosen(inputs, plan, ())}
+        meant = {resolved(inputs, plan, one).name for one in names} or {*chosen(inputs, plan, ())}
         services = {one.service for one in guests if {one.name, one.service} & meant}
         guests = [one for one in guests if one.service in services]
     verdicts = (plan.verdicts.get(one.name) for one in guests)
     return {one.vmid for one in verdicts if one is not None and one.vmid is not None}
 
 
-def _resolved(inputs: PlanInput, plan: Plan, typed: str) -> Named:
+def resolved(inputs: PlanInput, plan: Plan, typed: str) -> Named:
+    """Return what a person means. Raise ``CommandError`` if it fits several guests."""
     try:
         return resolve(typed, inputs, plan)
     except AmbiguousNameError as error:
@@ -51,7 +52,7 @@ def _resolved(inputs: PlanInput, plan: Plan, typed: str) -> Named:
 
 
 def _named(inputs: PlanInput, plan: Plan, typed: str) -> GuestName:
-    named = _resolved(inputs, plan, typed)
+    named = resolved(inputs, plan, typed)
     name = GuestName(named.name)
     if found := deleted_guest(inputs, plan, name) or managed_guest(inputs, plan, name):
         return found.name

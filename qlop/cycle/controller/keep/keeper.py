@@ -219,12 +219,7 @@ class Keeper:
             if why := (await self._keep(name, Wishes(), "")).problem:
                 obstacle = Obstacle(changes=changes, why=why)
         except WriteError as error:
-            obstacle = Obstacle(
-                changes=changes,
-                why=_text(error),
-                is_outage=not error.is_refusal,
-                stops_daemon=True,
-            )
+            obstacle = Obstacle(changes=changes, why=_text(error), is_outage=not error.is_refusal)
         except Exception as error:  # The guests need the daemon more than this commit.
             if not bugs.failed(_KEEPING, error):
                 log.exception("changes not kept", guest=name)

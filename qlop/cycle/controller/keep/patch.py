@@ -95,7 +95,7 @@ class _Keeper:
         self._guest = with_changes(live.replicas[live.name], back)
         self._differing = self._differences(self._want)
         self._with_shutdown = {_ON_BOOT} if self._would_boot(self._chosen()) else set()
-        """The only field that an import changes in the guest."""
+        """The only field that keeping changes in the guest."""
 
     def _differences(self, want: DesiredGuest) -> set[str]:
         found = differences(want, self._guest, self._live.templates)
@@ -294,7 +294,7 @@ class _Keeper:
             if not (affected := (new - old - self._with_shutdown) | (new & names)):
                 return
             state = f"differs from {self._live.name} in {', '.join(sorted(affected))}"
-        for_all = _import_command(self._live.name, "--all-replicas", names)
+        for_all = _keep_command(self._live.name, "--all-replicas", names)
         raise _RefusedError(
             f"All guests of the service {before.service} have one manifest, but {before.name} {state}. To"
             f" give all of them these values: `{for_all}`."
@@ -330,12 +330,12 @@ class _Keeper:
         if waiting := sorted(left - names):
             yield (
                 f"Not written: {_listed(waiting)}. qlop has no record of such a change in PVE, so"
-                f" a commit may be waiting. To write the guest's values anyway: `qlop import {name}"
+                f" a commit may be waiting. To write the guest's values anyway: `qlop keep {name}"
                 " --force`."
             )
         if self._undone and not self._wishes.undone:
             undone = _listed(sorted(one.field for one in self._undone))
-            way_back = _import_command(name, "--undone", {change.field for change in self._undone})
+            way_back = _keep_command(name, "--undone", {change.field for change in self._undone})
             yield f"qlop has undone a change of {undone}. To get it back: `{way_back}`."
         elif self._wishes.undone and not self._back:
             yield f"qlop knows no undone change of {name} that it can bring back."
@@ -344,8 +344,8 @@ class _Keeper:
 _UNASKED = frozenset({ChangeMode.DO, ChangeMode.WINDOW})
 
 
-def _import_command(name: str, option: str, written: Collection[str]) -> str:
-    return f"qlop import {name} {option}{' --notes' if NOTES in written else ''}"
+def _keep_command(name: str, option: str, written: Collection[str]) -> str:
+    return f"qlop keep {name} {option}{' --notes' if NOTES in written else ''}"
 
 
 def _listed(words: Sequence[str]) -> str:

@@ -29,11 +29,13 @@ from qlop.reporting.descriptions.order import labelled_text, with_end
 from qlop.reporting.descriptions.request import (
     IMPACT_TONES,
     IMPACT_WORDS,
+    answered_alone,
+    asked_about,
     other_applied,
     undoes_change_by_hand,
 )
 from qlop.reporting.descriptions.request_commit import commits_behind
-from qlop.reporting.render.plan import approval_document, asked_about
+from qlop.reporting.render.plan import approval_document
 from qlop.reporting.render.status.situation import Fields, Situation
 
 NIGHT_BEGINS, NIGHT_ENDS = time(1), time(5)
@@ -73,11 +75,9 @@ def approval_row(situation: Situation, planned: Planned) -> Fields:
 
 
 def equal_requests(situation: Situation, waiting: Sequence[Planned]) -> list[SharedCause[Planned]]:
-    """Return the requests by cause. One that loses data or undoes a change in PVE stays alone."""
+    """Return the requests by cause."""
 
     def kind(planned: Planned) -> Hashable:
-        if planned.impact is Impact.DATA_LOSS or undoes_change_by_hand(planned):
-            return planned.id
         commit = _commit(planned, situation)
         return planned.impact, commit and commit.id, tuple(_changes(planned))
 
@@ -86,7 +86,12 @@ def equal_requests(situation: Situation, waiting: Sequence[Planned]) -> list[Sha
         return (action_text(planned.action), approve, planned.reason)
 
     return shared_causes(
-        waiting, subject=asked_about, texts=texts, kind=kind, remarks=lambda planned: planned.hints
+        waiting,
+        subject=asked_about,
+        texts=texts,
+        kind=kind,
+        remarks=lambda planned: planned.hints,
+        alone=answered_alone(situation.status.awaiting_approval),
     )
 
 

@@ -22,11 +22,11 @@ from qlop.model.text import line
 from qlop.model.value_class import value_class
 from qlop.model.verdict import Converged, Held, held_in
 from qlop.reporting.descriptions.order import subject_of
+from qlop.reporting.descriptions.request import asked_about
 from qlop.reporting.render import guest_checks, history
 from qlop.reporting.render.page import answers, guest_buttons, uptime
 from qlop.reporting.render.page.approvals import approval_rows, order_rows
 from qlop.reporting.render.page.shared_reasons import shared_reasons
-from qlop.reporting.render.plan import asked_about
 from qlop.reporting.render.status.guest_choice import SORT_VALUES, RowFilter, sorted_rows
 from qlop.reporting.render.status.guest_rows import (
     GuestRow,

@@ -164,7 +164,7 @@ def test_managed_guests_and_templates_are_reported_only_if_chosen_by_vmid() -> N
     wanted, why = skipped(b.guest(), choice=by_vmid)
     assert wanted == []
     assert why == {
-        b.guest().vmid: "already managed, as guest 1 of web",
+        b.guest().vmid: f"already managed, as guest 1 of web. To keep its changes: `qlop keep {b.guest().vmid}`",
         VmId(b.TEMPLATE): "a template: manifests name it as a source",
     }
 

@@ -169,7 +169,7 @@ async def test_manifest_alone_allows_no_write(site: Site) -> None:
 
     assert commits(site) == []
     assert "The settings forbid it." in site.question("db")
-    assert "`qlop import db`" in site.question("db")
+    assert "`qlop keep db`" in site.question("db")
 
 
 @pytest.mark.parametrize(

@@ -12,6 +12,7 @@ from qlop.model.text.duration import age_text
 from qlop.model.text.line import Tone
 from qlop.model.units import counted
 from qlop.model.value_class import value_class
+from qlop.reporting.descriptions.request import answered_alone
 from qlop.reporting.render.shown_parts import NOT_CHECKED, not_checked_text
 from qlop.reporting.render.status.briefing.done import done_rows
 from qlop.reporting.render.status.briefing.present import present_rows
@@ -50,6 +51,7 @@ class Briefing:
     safe: tuple[Safety, ...]
     has_manifests: bool = True
     """Without manifests, a cycle does not read the journal."""
+    answered_alone: frozenset[str] = frozenset()
 
 
 def briefing_of(
@@ -79,6 +81,7 @@ def briefing_of(
         done_since=since,
         safe=safe,
         has_manifests=status.revision is not None and not status.only_watches,
+        answered_alone=answered_alone(status.awaiting_approval),
     )
 
 

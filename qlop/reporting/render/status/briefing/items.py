@@ -6,8 +6,9 @@ only some of its causes with others.
 
 from collections.abc import Hashable, Sequence
 from dataclasses import replace
+from operator import itemgetter
 
-from qlop.model.messages.shared_cause import guest_of, shared_causes
+from qlop.model.messages.shared_cause import shared_causes
 from qlop.reporting.render.shown_parts import ShownParts
 from qlop.reporting.render.status.briefing.briefing import Briefing
 from qlop.reporting.render.status.briefing.order_items import with_shared_orders
@@ -25,7 +26,7 @@ def _items(briefing: Briefing) -> tuple[list[Row], list[Row]]:
     for row in (*briefing.needs_you, *briefing.waits):
         for note in row.notes:
             entries += [(name, note) for name in row.names or ("",)]
-    rows = _rows(with_shared_orders(entries, briefing.down))
+    rows = _rows(with_shared_orders(entries, briefing.down), briefing.answered_alone)
     urgent = [row for row in rows if _part(row) is not Part.WAITS]
     urgent.sort(key=_part)
     causes = {name: row for row in reversed(urgent) for name in row.names if _is_cause(row)}
@@ -42,11 +43,11 @@ def _items(briefing: Briefing) -> tuple[list[Row], list[Row]]:
     return [replace(row, effects=tuple(effects.get(id(row), ()))) for row in urgent], waits
 
 
-def _rows(entries: Sequence[Entry]) -> list[Row]:
+def _rows(entries: Sequence[Entry], alone: frozenset[str]) -> list[Row]:
     """Return a row for each cause. Causes with the same names share it."""
     notes: dict[Hashable, tuple[tuple[str, ...], list[Note]]] = {}
     causes = shared_causes(
-        entries, subject=lambda entry: entry[0], texts=_texts, kind=_kind, remarks=_hints
+        entries, subject=itemgetter(0), texts=_texts, kind=_kind, remarks=_hints, alone=alone
     )
     for number, cause in enumerate(causes):
         message, remedy, *details = cause.texts
@@ -82,10 +83,9 @@ def _hints(entry: Entry) -> tuple[str, ...]:
 
 def _kind(entry: Entry) -> Hashable:
     """Return what must be equal beside the texts. A button ends one order or one snapshot."""
-    name, note = entry
-    alone = guest_of(name) if note.needs_own_answer else ""
+    _, note = entry
     buttons = (note.order, note.snapshot, note.risk)
-    return note.part, note.topic, note.is_about_storage, buttons, alone
+    return note.part, note.topic, note.is_about_storage, buttons
 
 
 def _awaited(notes: Sequence[Note]) -> tuple[str, ...]:

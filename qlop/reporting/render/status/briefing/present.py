@@ -4,7 +4,6 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from qlop.model.action.action_id import approval_key
-from qlop.model.guest.impact import Impact
 from qlop.model.messages.text import names_text
 from qlop.model.orders.orders import approval_id
 from qlop.model.outcomes.key_outcome import grouped
@@ -73,14 +72,9 @@ def _all_entries(situation: Situation, problems: Sequence[Problem]) -> list[Entr
         for hold in holds_of(subject)
     }
     offered = {held.second_attempt for held in holds.values()}
-    losing = {
-        planned.action.subject
-        for planned in status.awaiting_approval
-        if planned.impact is Impact.DATA_LOSS
-    }
     entries = []
     for problem in problems:
-        note = replace(_note(problem), needs_own_answer=problem.subject in losing)
+        note = _note(problem)
         if problem.request is not None:
             key = approval_id(approval_key(problem.request.action))
             note = replace(note, is_offered=key in offered)

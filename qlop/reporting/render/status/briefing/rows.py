@@ -48,8 +48,6 @@ class Note:
     """The subjects that are the cause of its hold."""
     is_offered: bool = field(default=False, compare=False, repr=False)
     """It is a request that the remedy of a hold approves, or it is that hold."""
-    needs_own_answer: bool = field(default=False, compare=False, repr=False)
-    """A request of its guest loses data, so the guest shares no command with others."""
 
 
 @value_class
