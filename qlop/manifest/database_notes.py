@@ -3,7 +3,7 @@
 import re
 from collections.abc import Collection, Mapping
 
-from qlop.manifest.export.edit import decoded
+from qlop.model.desired.manifest_files import decoded
 
 _START = "# qlop: unchecked database:"
 _NOTE = re.compile(rf"^[ \t]*{_START} vmid (\d{{1,9}}), port (\d{{1,5}})\b[^\n]*\n?", re.MULTILINE)

@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterator, Mapping
 from pathlib import PurePosixPath
 
-from qlop.model.desired.manifest_files import encoding_of
+from qlop.model.desired.manifest_files import decoded
 from qlop.model.messages.finding import Finding, Origin
 
 FILES_MAX = 100
@@ -43,5 +43,5 @@ def warnings(sizes: Mapping[str, int], contents: Mapping[str, bytes]) -> Iterato
 
 
 def _is_manifest(content: bytes) -> bool:
-    text = content.decode(encoding_of(content), "replace")
+    text, _, _ = decoded(content, "replace")
     return "qlop/v" in text and _START.match(text) is not None

@@ -17,6 +17,7 @@ from qlop.manifest.export.text import flow_text
 from qlop.manifest.export.write_manifests import entries_of
 from qlop.manifest.load import load
 from qlop.manifest.yaml.positions import Yaml
+from qlop.model.desired.manifest_files import decoded
 from qlop.model.desired.state import Desired
 from qlop.model.messages.finding import Severity
 from qlop.reporting.render.finding import findings_lines
@@ -87,9 +88,7 @@ class Manifests:
             {one.path: one.content for one in tree.files} for tree in (self._before, self.tree)
         )
         for path in self.changed:
-            old, new = (
-                edit.decoded(one.get(path, b""))[0].splitlines() for one in (before, after)
-            )
+            old, new = (decoded(one.get(path, b""))[0].splitlines() for one in (before, after))
             yield f"{self.root / path}:"
             lines = [*difflib.unified_diff(old, new, n=1, lineterm="")][2:]
             yield from (f"  {one}" for one in lines if not one.startswith("@@"))

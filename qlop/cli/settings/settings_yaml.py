@@ -12,7 +12,7 @@ import yaml
 from qlop.manifest.yaml.build_tree import MAX_NODES
 from qlop.manifest.yaml.document import Document, parse_file
 from qlop.manifest.yaml.positions import Yaml
-from qlop.model.desired.manifest_files import SourceFile, encoding_of
+from qlop.model.desired.manifest_files import SourceFile, decoded
 from qlop.model.messages.finding import Finding, Severity
 from qlop.model.value_class import value_class
 
@@ -90,7 +90,7 @@ def _as_text(node: Yaml) -> Yaml:
 def _as_yaml_1_1(file: SourceFile) -> dict[str, Yaml] | None:
     """Return the settings as PyYAML reads them, None if they are not valid there either."""
     try:
-        text = file.content.decode(encoding_of(file.content))
+        text, _, _ = decoded(file.content)
         node = yaml.compose(text, Loader=yaml.SafeLoader)
         if node is None:
             return {}

@@ -10,7 +10,7 @@ import yaml
 from qlop.manifest.schema.features.templates import TemplateSpec
 from qlop.manifest.schema.guest.user_data import is_path, is_snippet
 from qlop.manifest.schema.service import ServiceSpec
-from qlop.model.desired.manifest_files import SourceFile, encoding_of
+from qlop.model.desired.manifest_files import SourceFile, decoded
 from qlop.model.desired.user_data_text import cleaned
 from qlop.model.formats.stored_text import stored_text
 
@@ -31,7 +31,7 @@ def text_of(value: str, files: Mapping[str, SourceFile]) -> str:
     if not is_path(value):
         return value
     content = files[value].content if value in files else b""
-    return content.decode(encoding_of(content), "replace").removeprefix("\ufeff")
+    return decoded(content, "replace")[0].removeprefix("\ufeff")
 
 
 def with_text(spec: TemplateSpec, files: Mapping[str, SourceFile]) -> TemplateSpec:

@@ -10,7 +10,7 @@ from qlop.manifest.export.text import block_lines
 from qlop.manifest.yaml.document import parse_file
 from qlop.manifest.yaml.paths import value_at
 from qlop.manifest.yaml.positions import Yaml
-from qlop.model.desired.manifest_files import SourceFile
+from qlop.model.desired.manifest_files import SourceFile, decoded
 from qlop.model.guest.added_checks import Revision
 
 HEADER = """\
@@ -65,7 +65,7 @@ def _edits(position: int, entry: Yaml, values: Mapping[str, Yaml]) -> list[Edit]
 
 
 def _with_first(content: bytes, added: Sequence[Mapping[str, Yaml]]) -> bytes:
-    text, mark, encoding = edit.decoded(content or HEADER.encode())
+    text, mark, encoding = decoded(content or HEADER.encode())
     text, has_key = _NO_GUESTS.subn("guests:", text)
     lines = block_lines({"guests": [{**entry} for entry in added]})[has_key:]
     newline = "\r\n" if "\r\n" in text else "\n"

@@ -4,7 +4,6 @@ Each edit replaces the smallest part of the text, in the style that this part ha
 read again. If it does not have the expected values, a plainer style is tried.
 """
 
-import codecs
 import difflib
 import json
 import re
@@ -20,16 +19,8 @@ from qlop.manifest.yaml.document import parse_file
 from qlop.manifest.yaml.paths import value_at
 from qlop.manifest.yaml.positions import Path, Yaml, path_text
 from qlop.manifest.yaml.spans import LINE_END, Entry, Span
-from qlop.model.desired.manifest_files import SourceFile
+from qlop.model.desired.manifest_files import SourceFile, decoded
 
-_MARKS = {
-    codecs.BOM_UTF32_LE: "utf-32-le",
-    codecs.BOM_UTF32_BE: "utf-32-be",
-    codecs.BOM_UTF16_LE: "utf-16-le",
-    codecs.BOM_UTF16_BE: "utf-16-be",
-    codecs.BOM_UTF8: "utf-8",
-    b"": "utf-8",
-}
 _TEXT_HEAD = re.compile(r"[|>][+-]?([1-9]?)[+-]?")
 _COMMENT = re.compile(r"[ \t]+#[^\r\n]*")
 
@@ -68,12 +59,6 @@ class Edit:
 
 class EditError(Exception):
     """The layout of a file does not allow an edit."""
-
-
-def decoded(content: bytes) -> tuple[str, bytes, str]:
-    """Return the text of a file, its byte order mark, and its encoding."""
-    mark = next(mark for mark in _MARKS if content.startswith(mark))
-    return content[len(mark) :].decode(_MARKS[mark]), mark, _MARKS[mark]
 
 
 def edited(content: bytes, kind: str | None, name: str | None, edits: Iterable[Edit]) -> bytes:

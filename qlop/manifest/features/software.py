@@ -21,7 +21,7 @@ from qlop.model.desired.manifest_files import (
     MAX_FILE_BYTES,
     PROVISION_FOLDER,
     SourceFile,
-    encoding_of,
+    decoded,
     has_yaml_ending,
 )
 from qlop.model.features.software import DesiredProvision, DriftMode, OsUpdates
@@ -37,8 +37,7 @@ _MANIFEST = re.compile(r"""^[{ ]*["']?apiVersion["']?:\s*["']?qlop/""", re.MULTI
 def is_for_guests(file: SourceFile) -> bool:
     """Return whether a file belongs to playbooks or scripts. Manifests stay manifests anywhere."""
     return file.path.startswith(PROVISION_FOLDER) and not (
-        has_yaml_ending(file.path)
-        and _MANIFEST.search(file.content.decode(encoding_of(file.content), "replace"))
+        has_yaml_ending(file.path) and _MANIFEST.search(decoded(file.content, "replace")[0])
     )
 
 

@@ -14,7 +14,8 @@ from yaml import events
 
 from qlop.manifest.yaml.build_tree import DocumentRefusedError, Problem, TreeBuilder
 from qlop.manifest.yaml.positions import Marks, Path, Yaml, find_marks, origin_of, pack, path_text
-from qlop.model.desired.manifest_files import MAX_FILE_BYTES, SourceFile, digest_of, encoding_of
+from qlop.model.desired import manifest_files
+from qlop.model.desired.manifest_files import MAX_FILE_BYTES, SourceFile, digest_of
 from qlop.model.messages.finding import Finding, Origin, Severity
 from qlop.model.units import format_size
 
@@ -137,12 +138,11 @@ def decoded(file: SourceFile) -> str | Finding:
         message = f"the file has {size}; the limit for a manifest is {limit}"
         hint = "split the file, or remove it from this directory if it is not a manifest"
         return _error(file.path, "file-too-large", message, hint)
-    encoding = encoding_of(file.content)
     try:
-        text = file.content.decode(encoding)
+        text, _, _ = manifest_files.decoded(file.content)
     except UnicodeDecodeError as error:
-        before = error.object[: error.start].decode(encoding, "replace")
-        name = encoding.removesuffix("-sig").upper()
+        before = error.object[: error.start].decode(error.encoding, "replace")
+        name = error.encoding.upper()
         message = f"byte 0x{error.object[error.start]:02x} is not {name} text"
         at = _position(before, len(before))
         return _error(file.path, "encoding", message, "save the file as UTF-8", at)

@@ -1,6 +1,5 @@
 """Describe manifest files, their digests, and when they were read."""
 
-import codecs
 from collections.abc import Mapping
 from dataclasses import field
 from datetime import UTC, datetime, timedelta
@@ -69,12 +68,13 @@ def has_yaml_ending(path: str) -> bool:
     return path.lower().endswith((".yaml", ".yml"))
 
 
-def encoding_of(content: bytes) -> str:
-    """Return the encoding of a text file: that of its byte order mark, else UTF-8."""
-    if content.startswith((codecs.BOM_UTF32_LE, codecs.BOM_UTF32_BE)):
-        return "utf-32"
-    is_utf_16 = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-    return "utf-16" if is_utf_16 else "utf-8-sig"
+def decoded(content: bytes, errors: str = "strict") -> tuple[str, bytes, str]:
+    """Return the text of a file, its byte order mark, and its encoding: UTF-8 without a mark."""
+    for encoding in ("utf-32-le", "utf-32-be", "utf-16-le", "utf-16-be", "utf-8"):
+        mark = "\ufeff".encode(encoding)
+        if content.startswith(mark):
+            return content.removeprefix(mark).decode(encoding, errors), mark, encoding
+    return content.decode(errors=errors), b"", "utf-8"
 
 
 # Identify manifest files by their content.

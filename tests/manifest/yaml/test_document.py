@@ -11,7 +11,7 @@ from qlop.manifest.yaml import document as parsing
 from qlop.manifest.yaml.build_tree import MAX_NODES
 from qlop.manifest.yaml.document import Document, parse_file
 from qlop.manifest.yaml.positions import Path, Yaml, path_text
-from qlop.model.desired.manifest_files import MAX_FILE_BYTES, SourceFile, encoding_of
+from qlop.model.desired.manifest_files import MAX_FILE_BYTES, SourceFile, decoded
 from qlop.model.messages.finding import Finding, Origin
 from tests.manifest.trees import file
 
@@ -242,9 +242,7 @@ YAMLISH = st.text(alphabet="ab:-[]{},&*!|>'\"#%@`\n\t 01.~?<=é\r\0\u2028", max_
 def test_position_of_a_finding_is_always_in_the_file(content: bytes) -> None:
     found = parse_file(file(content))
 
-    lines = (
-        content.decode(encoding_of(content), "replace").replace("\r\n", "\n").replace("\r", "\n")
-    )
+    lines = decoded(content, "replace")[0].replace("\r\n", "\n").replace("\r", "\n")
     for finding in found.findings:
         assert finding.origin is not None
         assert 1 <= finding.origin.line <= lines.count("\n") + 1

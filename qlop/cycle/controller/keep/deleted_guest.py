@@ -6,10 +6,9 @@ from dataclasses import replace
 
 from qlop.cycle.controller.keep.edited_guest import DeletedGuest
 from qlop.cycle.controller.keep.file_diff import diff_of
-from qlop.manifest.export import edit
 from qlop.manifest.load import Loaded, load
 from qlop.manifest.yaml.document import parse_file
-from qlop.model.desired.manifest_files import SourceFile, SourceTree
+from qlop.model.desired.manifest_files import SourceFile, SourceTree, decoded
 from qlop.model.desired.patch import Patch
 from qlop.model.desired.state import Desired, DesiredService
 from qlop.model.messages.finding import Severity
@@ -64,7 +63,7 @@ def _without(file: SourceFile, data: object) -> tuple[bytes, SourceFile] | None:
 
     In the second form the other documents keep their line numbers, so they can be compared.
     """
-    text, mark, encoding = edit.decoded(file.content)
+    text, mark, encoding = decoded(file.content)
 
     def file_of(*parts: str) -> SourceFile:
         content = mark + "".join(parts).encode(encoding)

@@ -3,7 +3,7 @@
 import difflib
 import re
 
-from qlop.manifest.export import edit
+from qlop.model.desired.manifest_files import decoded
 
 _LINE = re.compile(r"[^\n]*\n|[^\n]+")
 
@@ -18,7 +18,7 @@ def diff_of(path: str, old: bytes, new: bytes) -> str:
 
 
 def _lines_of(content: bytes) -> list[str]:
-    text, byte_order_mark, _ = edit.decoded(content)
+    text, byte_order_mark, _ = decoded(content)
     if byte_order_mark:
         text = "\ufeff" + text
     return _LINE.findall(text)
