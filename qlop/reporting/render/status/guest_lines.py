@@ -5,8 +5,9 @@ from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import NamedTuple
 
+from rich.cells import cell_len, set_cell_size
+
 from qlop.model.messages.text import first_names
-from qlop.model.text.cells import cell_count, cut
 from qlop.model.text.line import Line, Span, Tone, line, printable
 from qlop.reporting.render.status.guest_cells import AND_MORE, UNKNOWN, Cell, cells_of
 from qlop.reporting.render.status.guest_rows import GuestRow
@@ -77,12 +78,12 @@ def draw(
     head = {name: _heading(name) for name in body[0]}
     needs = {
         (name, is_long): max(
-            cell_count(_text(cells[name], is_long=is_long)) for cells in (head, *body)
+            cell_len(_text(cells[name], is_long=is_long)) for cells in (head, *body)
         )
         for name in head
         for is_long in (False, True)
     }
-    widths = (cell_count(cells["address"].short) for cells in (head, *body))
+    widths = (cell_len(cells["address"].short) for cells in (head, *body))
     needs["address", False] = max(cells for cells in widths if cells <= _IPV4_CELLS)
     wishes = [*_FIRST_WISHES, *(wish for wish in _WISHES if wish.column in first), *_WISHES]
     if len({row.label for row in rows}) < len(rows):
@@ -134,15 +135,18 @@ def _row_lines(cells: Mapping[str, Cell], columns: Mapping[str, _Column], gap: i
     spans: list[Span] = []
     for name, column in columns.items():
         text = _text(cells[name], is_long=column.is_long)
-        if name == "name" and cell_count(text) > column.width:
+        if name == "name" and cell_len(text) > column.width:
             above.append(line(text))
             text = ""
-        if name == "address" and cell_count(text) > column.width:
-            end = sum(cell_count(span.text) for span in spans) + gap + column.width
+        if name == "address" and cell_len(text) > column.width:
+            end = sum(cell_len(span.text) for span in spans) + gap + column.width
             below.append(line(Span(text.rjust(end), cells[name].tone)))
             text = ""
-        text = cut(text.rjust(_SHARE_CELLS) if name in _SHARES else text, column.width)
-        padding = " " * (column.width - cell_count(text))
+        if name in _SHARES:
+            text = text.rjust(_SHARE_CELLS)
+        if cell_len(text) > column.width:
+            text = f"{set_cell_size(text, column.width - 1)}…"
+        padding = " " * (column.width - cell_len(text))
         text = padding + text if name in _NUMBERS else text + padding
         spans.append(Span(" " * gap + text if spans else text, cells[name].tone))
     spans[-1] = Span(spans[-1].text.rstrip(), spans[-1].tone)
