@@ -80,6 +80,11 @@ def preview_adoption(builder: PlanBuilder, want: DesiredGuest) -> AdoptionPrevie
     if guest is None:
         return None
     preview, _ = _preview(builder, want, guest)
+    held = preview.held
+    if held is not None and (held.has_task or held.reason is Hold.TASK_RUNNING):
+        # A guest that is refused gets no order, so nothing continues by itself.
+        remedy = f"When the task has finished, run `qlop adopt {want.name}`."
+        return replace(preview, held=replace(held, remedy=remedy))
     return preview
 
 

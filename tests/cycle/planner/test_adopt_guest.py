@@ -422,6 +422,25 @@ def test_guest_is_not_released_while_a_task_is_running_on_it() -> None:
     assert planning.held(plan).reason is Hold.TASK_RUNNING
 
 
+@pytest.mark.parametrize("lock", [None, "backup"])
+def test_adoption_that_meets_a_task_continues_by_itself_only_with_an_order(lock) -> None:
+    task = ObservedTask(
+        upid=Upid("UPID:pve1:1"),
+        node=b.PVE1,
+        verb="vzdump",
+        vmid=VmId(100),
+        user="root@pam",
+        started_at=b.NOW,
+    )
+    source = source_of(wanted(), replace(unmanaged(), lock=lock), orders=(ADOPT,))
+    busy = replace(source, observed=replace(source.observed, tasks=(task,)))
+
+    (preview,) = adopt_guest.adoption_previews(busy).values()
+
+    assert preview.held.remedy == f"When the task has finished, run `qlop adopt {preview.name}`."
+    assert "continues by itself" in planning.held(planned(busy)).remedy
+
+
 def test_guest_that_is_adopted_again_is_not_released() -> None:
     again = replace(ADOPT, id=OrderId("o3"))
 
