@@ -1,6 +1,7 @@
 """Give a site two years of orders, journal and incidents, in the formats of release 1.6.0.
 
 Each night, a script has ordered a snapshot of 25 guests, and qlop has deleted them the next day.
+Each day, people have also worked on two guests, and given the usual orders for that.
 The journal and the incidents have the last 180 days, because qlop keeps them so long.
 """
 
@@ -18,10 +19,14 @@ from qlop.adapters.state import table
 from qlop.model.action import expect
 from qlop.model.action.verb import Verb
 from qlop.model.history.records import Dispatched, Finished, Intended, JournalRecord, Outcome
-from qlop.model.ids import ActionId, CycleId, OrderId, Upid
+from qlop.model.history.uptime import Heartbeat
+from qlop.model.ids import ActionId, CycleId, OrderId, StorageId, Upid
+from qlop.model.orders import orders as kind
+from qlop.model.orders.orders import Head, Order, Scope, ScopeKind
 from qlop.model.orders.timed_snapshot import KeepSnapshot
 
 NIGHTS, JOURNAL_NIGHTS, GUESTS_EACH_NIGHT = 730, 179, 25
+GUESTS_EACH_DAY = 2
 INCIDENTS_EACH_DAY = 5
 """Of each kind. qlop keeps at most 1,000 of one kind."""
 
@@ -29,15 +34,17 @@ INCIDENTS_EACH_DAY = 5
 def age(journal: Path, orders: Path) -> None:
     """Add the past to a site whose guests were just adopted."""
     with closing(sqlite3.connect(journal)) as connection, connection:
-        today = connection.execute("SELECT body FROM record ORDER BY number").fetchall()
-        records = [record_json.decode(body) for (body,) in today]
+        rows = connection.execute("SELECT body FROM record ORDER BY number")
+        records = [record_json.decode(body) for (body,) in rows]
+        # The running time goes on from that of the past.
+        today = [record for record in records if not isinstance(record, Heartbeat)]
         adoptions = [record for record in records if isinstance(record, Intended)]
         guests = sorted(adoptions, key=lambda adoption: adoption.vmid)[:GUESTS_EACH_NIGHT]
-        past = ((record_json.encode(record),) for record in _records(guests))
+        bodies = map(record_json.encode, [*_records(guests), *today])
         connection.execute("DELETE FROM record")
-        for bodies in (past, today):
-            connection.executemany("INSERT INTO record (body) VALUES (?)", bodies)
-    orderbook.SqliteOrderBook(orders).extend(order for _, order in _orders(guests, NIGHTS))
+        connection.executemany("INSERT INTO record (body) VALUES (?)", zip(bodies))
+    given = [*(order for _, order in _orders(guests, NIGHTS)), *_orders_of_people(guests)]
+    orderbook.SqliteOrderBook(orders).extend(sorted(given, key=lambda order: order.at))
     (journal.parent / table.INCIDENTS.name).write_text(json.dumps([*_incidents(guests)]))
 
 
@@ -67,6 +74,37 @@ def _orders(guests: Sequence[Intended], nights: int) -> Iterator[tuple[Intended,
             yield guest, order
 
 
+def _orders_of_people(guests: Sequence[Intended]) -> Iterator[Order]:
+    now = datetime.now(UTC).replace(microsecond=0)
+    for number in range(NIGHTS * GUESTS_EACH_DAY, GUESTS_EACH_DAY, -1):
+        at = now - timedelta(days=number / GUESTS_EACH_DAY)
+        yield from _work_on(guests[number % len(guests)], at)
+
+
+def _work_on(guest: Intended, at: datetime) -> Iterator[Order]:
+    def head(what: str) -> Head:
+        order_id = OrderId(_digest(f"{at}/{what}"))
+        return Head(
+            id=order_id, at=at, by="ana@ops", reason="patch", until=at + timedelta(hours=4)
+        )
+
+    scope = Scope(kind=ScopeKind.GUEST, name=guest.subject)
+    service, index, name, vmid = guest.service, guest.index, guest.subject, guest.vmid
+    yield kind.BackUp(
+        **head("backup"),
+        service=service,
+        index=index,
+        name=name,
+        vmid=vmid,
+        storage=StorageId("nas"),
+    )
+    yield kind.Silence(**head("silence"), scope=scope, vmid=vmid)
+    yield kind.Suspend(**head("suspend"), scope=scope)
+    yield kind.Revoke(**head("revoke"), order=head("suspend")["id"])
+    yield kind.Approve(**head("approve"), action=ActionId(f"{name}/reboot/{_digest(str(at))}"))
+    yield kind.Restart(**head("restart"), service=service, index=index, name=name, vmid=vmid)
+
+
 def _records(guests: Sequence[Intended]) -> list[JournalRecord]:
     records: list[JournalRecord] = []
     for guest, order in _orders(guests, JOURNAL_NIGHTS):
@@ -93,6 +131,9 @@ def _records(guests: Sequence[Intended]) -> list[JournalRecord]:
                 Dispatched(at=at, action=action, attempt=1, upid=Upid(task)),
                 Finished(at=ended_at, action=action, attempt=1, outcome=Outcome.SUCCEEDED),
             ]
+    began_at = datetime.now(UTC) - timedelta(days=NIGHTS + 1)
+    for uptime in (timedelta(), timedelta(days=NIGHTS, hours=23)):
+        records.append(Heartbeat(at=began_at + uptime, uptime=uptime))
     return sorted(records, key=lambda record: record.at)
 
 

@@ -1,12 +1,14 @@
-"""The order of a snapshot ends when the snapshot is known to be gone, and stays in the history."""
+"""Finished orders leave the cycles, and stay in the history."""
 
 import sqlite3
 from contextlib import closing
+from datetime import timedelta
 
 import pytest
 
 from qlop.cli import main, options
 from qlop.daemon.web import local_socket
+from qlop.model.orders import long_over
 from tests.adapters.journal.test_old_order_book import GUESTS, NIGHTS, SNAPSHOT_1_6
 from tests.inherited.site import adopted
 from tests.inherited.test_tags import tag
@@ -36,6 +38,24 @@ def test_order_ends_with_its_snapshot_also_for_commands_without_a_daemon(tmp_pat
             in_force = capsys.readouterr().out
             assert [name for name in (expired, deleted, kept) if name in in_force] == [kept]
             assert history.count("order: ") == 5  # With the adoption.
+
+
+def test_daily_orders_are_finished_some_time_after_their_end(tmp_path, monkeypatch):
+    monkeypatch.setattr(long_over, "KEPT_AFTER_END", timedelta(minutes=5))
+    with adopted(tmp_path, APP, "wiki") as site:
+        site.type(f"qlop silence {APP} --for 1m")
+        site.type(f"qlop suspend {APP} --for 1d")
+        site.type(f"qlop revoke {APP}")
+        site.type("qlop suspend wiki --for 1d")
+        before = shown(site, "qlop history")
+        assert site.view().active_orders().silences
+
+        site.sleep_through(420)
+
+        active = site.view().active_orders()
+        assert not active.silences
+        assert [order.scope.name for order in active.suspensions] == ["wiki"]
+        assert shown(site, "qlop history") == before
 
 
 def test_daemon_takes_up_two_years_of_release_1_6(tmp_path):

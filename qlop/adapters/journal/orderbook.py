@@ -4,8 +4,8 @@ Several processes may write: the commands give orders while the daemon reads the
 permissions decide who may do that. An unreadable order could be a freeze. So if the file or one of
 its orders can't be read, every cycle gets an error and changes nothing.
 
-No order is ever deleted. A second table names the finished snapshots, whose orders only the history
-decodes. A standby gets no copy of that table, and finds the same in the cluster after a takeover.
+No order is ever deleted. A second table names the finished orders, which only the history decodes.
+A standby gets no copy of that table, and finds the same orders finished after a takeover.
 """
 
 import contextlib
@@ -47,7 +47,8 @@ _CREATE_FINISHED = (
     "CREATE TABLE IF NOT EXISTS finished (number INTEGER PRIMARY KEY, first TEXT NOT NULL)"
 )
 _NEW_ROWS = (
-    "SELECT number, body, CASE WHEN json_valid(body) THEN json_extract(body, '$.first') END"
+    "SELECT number, body, CASE WHEN json_valid(body)"
+    " THEN coalesce(json_extract(body, '$.first'), json_extract(body, '$.id')) END"
     " FROM orders WHERE number > ? ORDER BY number"
 )
 
@@ -123,15 +124,15 @@ class SqliteOrderBook:
         with self._writing() as connection:
             connection.executemany("INSERT INTO orders (body) VALUES (?)", bodies)
 
-    def finish(self, snapshots: Iterable[OrderId]) -> None:
-        """End all orders about the snapshots with these first orders.
+    def finish(self, ids: Iterable[OrderId]) -> None:
+        """End these orders for good. The first order of a snapshot stands for all its orders.
 
         Raises:
             PortError: as ``append`` does.
         """
         with self._writing() as connection:
             connection.execute(_CREATE_FINISHED)
-            connection.executemany("INSERT INTO finished (first) VALUES (?)", zip(snapshots))
+            connection.executemany("INSERT INTO finished (first) VALUES (?)", zip(ids))
 
     @contextlib.contextmanager
     def _writing(self) -> Iterator[sqlite3.Connection]:
@@ -165,7 +166,7 @@ class SqliteOrderBook:
             return tuple(history)
 
     def unfinished(self) -> Sequence[Order]:
-        """Return ``records`` without the orders about finished snapshots."""
+        """Return ``records`` without the finished orders."""
         with self._reading:
             self._read()
             return tuple(self._unfinished)
@@ -216,7 +217,7 @@ class SqliteOrderBook:
         finished = set(ends.values())
         wanted = ((number, body) for number, body, first in rows if first not in finished)
         new = [order for _, order in _FILE.decoded(wanted, self._path)]
-        kept = [order for order in self._unfinished if not _is_about(order, finished)]
+        kept = [order for order in self._unfinished if _first_of(order) not in finished]
         self._unfinished = [*kept, *new]
         self._rows += [(number, body) for number, body, _ in rows]
         self._last_finished = max(ends, default=self._last_finished)
@@ -236,15 +237,15 @@ class SqliteOrderBook:
 
 
 def _ends_after(connection: sqlite3.Connection, number: int) -> dict[int, OrderId]:
-    """Return the finished snapshots with a higher number."""
+    """Return the finished orders with a higher number."""
     if not connection.execute("SELECT 1 FROM sqlite_schema WHERE name = 'finished'").fetchall():
         return {}
     query = "SELECT number, first FROM finished WHERE number > ?"
     return dict(connection.execute(query, (number,)))
 
 
-def _is_about(order: Order, snapshots: set[OrderId]) -> bool:
-    return isinstance(order, KeepSnapshot) and order.first in snapshots
+def _first_of(order: Order) -> OrderId:
+    return order.first if isinstance(order, KeepSnapshot) else order.id
 
 
 def _create_file(path: Path) -> None:

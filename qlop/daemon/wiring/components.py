@@ -31,6 +31,7 @@ from qlop.model.history.past import Past
 from qlop.model.history.selection import Records
 from qlop.model.ids import VmId
 from qlop.model.messages.finding import Finding
+from qlop.model.orders import long_over
 from qlop.model.orders.orders import Order
 from qlop.model.plan import relocation
 from qlop.model.plan.plan import PlanInput
@@ -151,9 +152,11 @@ class Components:
         reasons |= ordered_guests.ended(runner.order_watch.known, inputs.observed)
         if result.plan is not None:
             reasons |= result.plan.ended_orders
-            if gone := finished.snapshots(inputs, result.plan):
-                with contextlib.suppress(PortError):  # The next cycle tries again.
-                    self.book.finish(gone)
+            with contextlib.suppress(PortError):  # The next cycle tries again.
+                over = long_over.ids(self.book.unfinished(), inputs.history.runs, inputs.now)
+                over.update(finished.snapshots(inputs, result.plan))
+                if over:
+                    self.book.finish(over)
         ends: list[Order] = [
             *noticed_failovers.orders(inputs, result.status),
             *home_orders.begun(inputs),

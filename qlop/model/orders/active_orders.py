@@ -34,6 +34,7 @@ class Orders:
     """All orders that were not revoked. If two contradict each other, only the later one is here.
 
     Some may have ended. ``in_force`` removes those, and the planner calls it itself.
+    Those that ``long_over`` names are soon gone, so no rule may depend on them after their end.
     """
 
     approvals: Mapping[ActionId, kind.Approve] = field(default_factory=dict)

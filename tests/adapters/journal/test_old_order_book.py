@@ -68,17 +68,28 @@ def test_two_years_open_whole_and_stay_in_the_history_when_they_are_finished(pat
         assert later.orders().freezes == (FREEZE,)
 
 
-def test_all_orders_about_a_snapshot_end_together_and_no_other_kind(path):
+def test_all_orders_about_a_snapshot_end_together_and_no_other_order(path):
     extension = SNAPSHOT_1_6.format(id="longer", first="0-100", at=BEGIN.isoformat(), vmid=100)
     ids = write_book(path, 1, [extension])
     with closing(SqliteOrderBook(path)) as running, closing(SqliteOrderBook(path)) as later:
         running.append(FREEZE)
         assert running.orders().snapshots["0-100"].id == "longer"
 
-        running.finish(["0-100", FREEZE.id])
+        running.finish(["0-100"])
 
         for book in (running, later):
             assert [order.id for order in book.unfinished()] == [*ids[1:], FREEZE.id]
+
+
+def test_order_of_any_kind_can_be_finished(path):
+    with closing(SqliteOrderBook(path)) as running, closing(SqliteOrderBook(path)) as later:
+        running.append(FREEZE)
+        assert running.orders().freezes == (FREEZE,)
+
+        running.finish([FREEZE.id])
+
+        for book in (running, later):
+            assert (book.unfinished(), book.records()) == ((), (FREEZE,))
 
 
 def test_only_the_history_decodes_a_finished_order(path):
