@@ -53,13 +53,18 @@ NO_DAEMON: Final = Refusal(message="No daemon runs on this machine. Run `systemc
 
 
 def ask(
-    daemon: Daemon, *parts: str, timeout_s: float = TIMEOUT_S, may_lack_parts: bool = False
+    daemon: Daemon,
+    *parts: str,
+    timeout_s: float = TIMEOUT_S,
+    may_lack_parts: bool = False,
+    only: str = "",
 ) -> DaemonReply | Refusal | None:
     """Return the answer to ``GET /parts…``; None if no daemon runs.
 
     A bug may leave lists of a status empty. No command may decide by those, so that is a refusal.
+    With ``only``, the daemon makes only the ``document`` or the ``lines``.
     """
-    reply = _exchange(daemon, "GET", parts, b"", timeout_s)
+    reply = _exchange(daemon, "GET", parts, b"", timeout_s, only=only)
     if has_value(reply, "not_shown") and not may_lack_parts:
         return Refusal(message="A bug in qlop hides a part of the status. Run `qlop doctor`.")
     return reply
@@ -117,15 +122,19 @@ def _exchange(
     parts: tuple[str, ...],
     body: bytes,
     timeout_s: float = TIMEOUT_S,
+    *,
+    only: str = "",
 ) -> DaemonReply | Refusal | None:
-    target = "/" + "/".join(quote(part, safe="") for part in parts)
+    target = "/" + "/".join(quote(part, safe="") for part in parts) + "?as=lines"
+    if only:
+        target += f"&only={only}"
     request = partial(local_socket.request, daemon) if isinstance(daemon, Path) else daemon.request
     limit_s = TIMEOUT_S
     try:
         if timeout_s > limit_s:  # Only a daemon that answers gets more time.
             request("GET /time-zone?as=text", b"", limit_s)
         limit_s = timeout_s
-        status, content = request(f"{method} {target}?as=lines", body, timeout_s)
+        status, content = request(f"{method} {target}", body, timeout_s)
     except FileNotFoundError, ConnectionRefusedError, NotADirectoryError:
         return None
     except PermissionError as error:

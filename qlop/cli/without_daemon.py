@@ -75,11 +75,11 @@ def ask[**Values](
     """
     try:
         document, lines = route(view, *values, **named)
+        return DaemonReply(document=made(document), lines=tuple(made(lines)))
     except NoAnswerError as error:
         if error.code == 400:
             raise typer.BadParameter(error.message) from None
         raise CommandError(error.message, error.remedy) from None
-    return DaemonReply(document=made(document), lines=tuple(lines))
 
 
 def _read[T](

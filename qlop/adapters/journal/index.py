@@ -21,17 +21,20 @@ def _field(name: str) -> str:
 
 
 def _expected(key: str) -> str:
-    return _field(f'expects."{key}"') + " IS NOT NULL"
+    return _field(f'expects."{key}"')
 
 
 _KIND, _ACTION, _SERVICE, _VERB = map(_field, ("record", "action", "service", "verb"))
 _IMPACT = _field("impact")
 _SUBJECT = f"coalesce({_field('subject')}, {_field('name')})"
 _DAY = f"substr({_field('at')}, 1, 10)"
+_ORDER = _expected(expect.ORDER.name)
+_TAKEN_FOR = _expected(expect.TAKEN_FOR.name)
 
 CREATE: Final = (
-    "CREATE INDEX IF NOT EXISTS record_selection"
-    f" ON record ({_KIND}, {_ACTION}, {_SUBJECT}, {_SERVICE}, {_VERB}, {_IMPACT}, {_DAY})"
+    "DROP INDEX IF EXISTS record_selection;"
+    f" CREATE INDEX IF NOT EXISTS record_selection_2 ON record ({_KIND}, {_ACTION}, {_SUBJECT},"
+    f" {_SERVICE}, {_VERB}, {_IMPACT}, {_DAY}, {_ORDER}, {_TAKEN_FOR})"
 )
 """SQLite uses it only for exactly these expressions. Other ones need an index with a new name."""
 
@@ -42,8 +45,8 @@ _SEEN, _PROBED = "guests-seen", "access-probed"
 _NOTICES = sorted(KIND_NAMES - {*_OF_ACTIONS, *_COMMITS, _SEEN, _PROBED})
 
 _IS_ORDERED_SNAPSHOT = (
-    f"{_VERB} = '{Verb.SNAPSHOT.value}' AND {_expected(expect.ORDER.name)}"
-    f" OR {_VERB} = '{Verb.DELETE_SNAPSHOT.value}' AND {_expected(expect.TAKEN_FOR.name)}"
+    f"{_VERB} = '{Verb.SNAPSHOT.value}' AND {_ORDER} IS NOT NULL"
+    f" OR {_VERB} = '{Verb.DELETE_SNAPSHOT.value}' AND {_TAKEN_FOR} IS NOT NULL"
 )
 _NAMES = "(SELECT value FROM json_each(:names))"
 _HAS_EVENTS = " OR ".join(

@@ -211,7 +211,7 @@ class SqliteJournal:
         """
         if not self.problem():
             with _FILE.explained(self._path):
-                self._connection.execute(index.CREATE)
+                self._connection.executescript(index.CREATE)
             self._stamps = _stamps(self._path)
 
     def forget(self, keep_after: datetime) -> int:

@@ -1,7 +1,8 @@
 """Answer ``qlop history``, with or without a daemon."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from datetime import datetime
+from functools import partial
 from zoneinfo import ZoneInfo
 
 from qlop.daemon.web import bug_query
@@ -11,7 +12,7 @@ from qlop.model.orders.orders import Order
 from qlop.model.orders.renames import with_new_names
 from qlop.model.status.view import View
 from qlop.model.text import line
-from qlop.model.text.route import Answer, LateAnswer, NoAnswerError
+from qlop.model.text.route import LateAnswer, NoAnswerError
 from qlop.model.times.local_time import parse_since, utc_text
 from qlop.ports import PortError
 from qlop.reporting.descriptions.incident import incident_document
@@ -42,19 +43,20 @@ def _incidents(view: View, name: str | None) -> Sequence[Incident]:
     return [incident for incident in stored if incident.is_about(name, vmid)]
 
 
-def incidents(view: View, typed: str | None = None, since: str | None = None) -> Answer:
+def incidents(view: View, typed: str | None = None, since: str | None = None) -> LateAnswer:
     """Return only the crashes, outages, boots, gaps and tasks of people."""
     begin = _begin(view, since)
     name = None if typed is None else view.named(typed).name
     chosen = [
         incident for incident in _incidents(view, name) if begin is None or incident.at >= begin
     ]
-    lines = (
-        history.history_lines(chosen, now=view.now, labels=view.labels)
-        if chosen
-        else [line.line("No incidents.")]
-    )
-    return {"incidents": [*map(incident_document, chosen)]}, lines
+
+    def lines() -> list[line.Line]:
+        if not chosen:
+            return [line.line("No incidents.")]
+        return history.history_lines(chosen, now=view.now, labels=view.labels)
+
+    return lambda: {"incidents": [*map(incident_document, chosen)]}, lines
 
 
 def _begin(view: View, since: str | None) -> datetime | None:
@@ -75,36 +77,46 @@ def changes(
         newest = bug_query.newest_orders(view.active_orders, view.orders, view.now)
         finished = bug_query.finished_ids(newest, view)
         orders = bug_query.order_lines(newest, finished, is_whole=is_whole)
-    parts = ShownParts("the history")
-    found = parts.make("changes", lambda: _changes(view, typed, since, is_whole=is_whole), None)
-    if found is None:
-        raise NoAnswerError(503, f"A bug stops the daemon's history.\n{line.plain(orders)}")
-    document, lines = found
-    return document, [*lines, *orders]
 
+    def part[Part](name: str, make: Callable[[], Part]) -> Part:
+        made = ShownParts("the history").make(name, make, None)
+        if made is None:
+            raise NoAnswerError(503, f"A bug stops the daemon's history.\n{line.plain(orders)}")
+        return made
 
-def _changes(view: View, typed: str | None, since: str | None, *, is_whole: bool) -> LateAnswer:
-    """Return the history. Only the text folds routine backups, unless it ``is_whole``."""
     begin = _begin(view, since)
-    name, lines = None, []
+    chosen = part("changes", lambda: entries(view, typed and view.named(typed).name, begin))
+    text = partial(_lines, view, chosen, typed, begin, is_whole=is_whole)
+    return lambda: [*history.history_document(chosen)], lambda: [*part("lines", text), *orders]
+
+
+def _lines(
+    view: View,
+    chosen: list[history.Entry],
+    typed: str | None,
+    begin: datetime | None,
+    *,
+    is_whole: bool,
+) -> list[line.Line]:
+    """Return the history as text. It folds routine backups, unless it ``is_whole``."""
+    lines = []
     if typed is not None:
         from qlop.model.text.subject_names import note_lines  # noqa: PLC0415 - it loads plans
 
         named = view.named(typed)
-        name, lines = named.name, note_lines(named)
-    found = entries(view, name, begin)
-    if name is not None and not found:
-        lines += _about_unknown_name(view, name)
-    if begin is not None and not found:
-        return list, [*lines, line.line(f"No changes since {utc_text(begin)}.")]
-    shown = found if is_whole else history_folding.folded(found)
+        lines = note_lines(named)
+        if not chosen:
+            lines += _about_unknown_name(view, named.name)
+    if begin is not None and not chosen:
+        return [*lines, line.line(f"No changes since {utc_text(begin)}.")]
+    shown = chosen if is_whole else history_folding.folded(chosen)
     given = with_new_names(_orders(view)) if begin else ()
     lines += history.history_lines(
         shown, now=view.now, with_notes=True, given=given, labels=view.labels
     )
-    if len(shown) < len(found):
+    if len(shown) < len(chosen):
         lines.append(line.line(line.Span("To see each backup, add --all.", line.Tone.DIM)))
-    return lambda: [*history.history_document(found)], lines
+    return lines
 
 
 def _about_unknown_name(view: View, name: str) -> list[line.Line]:

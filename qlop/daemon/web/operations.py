@@ -19,7 +19,7 @@ from qlop.model.orders.orders import Order, with_proven_user
 from qlop.model.plan.preview import Review
 from qlop.model.status.view import Control
 from qlop.model.text.json_value import json_value
-from qlop.model.text.route import Handler, NoAnswerError, Routes
+from qlop.model.text.route import Handler, NoAnswerError, Routes, made
 from qlop.model.value_class import value_class
 from qlop.ports import PortError
 from qlop.reporting.render import preview
@@ -177,7 +177,12 @@ class Operations:
 
         def answer() -> web.Response:
             document, lines = handler(view, **values)
-            return document_answer(request, document, lines, view)
+            only = request.query.get("only")
+            if only == "lines":
+                document = None
+            if only == "document" or "as" not in request.query:
+                lines = ()
+            return document_answer(request, document, made(lines), view)
 
         try:
             if request.method == "GET" and request.path.startswith(journal_threads.PATHS):

@@ -18,14 +18,14 @@ class NoAnswerError(Exception):
 
 
 Answer = tuple[Plain, Sequence[Line]]
-LateAnswer = tuple[Callable[[], Plain], Sequence[Line]]
-"""An answer whose document is large, and is made only for a request that needs it."""
+LateAnswer = tuple[Callable[[], Plain], Sequence[Line] | Callable[[], Sequence[Line]]]
+"""An answer with large parts. Each is made only for a request that needs it."""
 Handler = Callable[..., Answer | LateAnswer]
 """Receives the view, and the values in the path by name. For a POST also ``sent`` and ``by``."""
 Routes = Mapping[str, Handler]
 """The keys are a method and a path: ``GET /dumps/{name}``."""
 
 
-def made(document: Plain | Callable[[], Plain]) -> Plain:
-    """Return the document of either kind of answer."""
-    return document() if callable(document) else document
+def made[Part](part: Part | Callable[[], Part]) -> Part:
+    """Return the document or the lines of either kind of answer."""
+    return part() if callable(part) else part

@@ -117,12 +117,12 @@ def within_calendar(at: datetime) -> datetime:
 
 def utc_text(at: datetime) -> str:
     """Return a time for a message: ``2026-12-17 07:03 UTC``."""
-    return f"{at.astimezone(UTC):%Y-%m-%d %H:%M} UTC"
+    return f"{at.astimezone(UTC).isoformat(' ')[:16]} UTC"  # Quicker than strftime.
 
 
 def utc_seconds_text(at: datetime) -> str:
     """Return a time with its seconds: ``2026-12-17 07:03:10 UTC``."""
-    return f"{at.astimezone(UTC):%Y-%m-%d %H:%M:%S} UTC"
+    return f"{at.astimezone(UTC).isoformat(' ')[:19]} UTC"
 
 
 def utc_clock_text(at: datetime) -> str:
@@ -166,6 +166,7 @@ def with_local_times(text: str, zone: str, now: datetime) -> str:
             local = at.astimezone(ZoneInfo(zone))
         except ValueError, OverflowError:
             return found[0]
-        return f"{f'{local.date()} ' if day else ''}{local:%H:%M}{seconds or ''} {local:%Z}"
+        shown = f"{local.time().isoformat('minutes')}{seconds or ''} {local.tzname()}"
+        return f"{local.date()} {shown}" if day else shown
 
     return _UTC_TIME.sub(convert, text) if " UTC" in text else text

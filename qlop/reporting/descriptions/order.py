@@ -56,25 +56,12 @@ def noun_of(verb: str) -> str:
 def subject_of(order: Order) -> str:
     """Return the guest, service or node that an order applies to, else ``cluster``."""
     match order:
+        case ReplicaOrder():
+            return _guest(order)
         case kind.Approve(action=action):
             return action_name(action).subject
         case kind.Suspend(scope=scope) | kind.BreakGlass(scope=scope) | kind.Silence(scope=scope):
             return scope.name or "cluster"
-        case (
-            kind.Undelete()
-            | kind.Adopt()
-            | kind.Release()
-            | kind.Recreate()
-            | kind.Restart()
-            | kind.Claim()
-            | kind.Restore()
-            | kind.UndoRestore()
-            | kind.MakeCopy()
-            | kind.DeleteCopy()
-            | kind.BackUp()
-            | KeepSnapshot()
-        ):
-            return _guest(order)
         case kind.Drain() | kind.CancelReturn() | kind.NodeOff():
             return order.node
         case kind.Relocate() | kind.ReturnHome():

@@ -157,6 +157,17 @@ def test_selection_uses_the_index(tmp_path, wanted):
     assert {"record_selection" in step for step in steps if " record" in step} == {True}
 
 
+def test_index_replaces_that_of_release_1_6(tmp_path):
+    path = written(tmp_path, backups("db", [0]), has_index=False)
+    with closing(sqlite3.connect(path)) as connection:
+        connection.execute("CREATE INDEX record_selection ON record (body)")
+        with closing(SqliteJournal(path)) as journal:
+            journal.add_index()
+        names = connection.execute("SELECT name FROM sqlite_schema WHERE type = 'index'")
+
+        assert [*names] == [("record_selection_2",)]
+
+
 def test_damaged_row_is_named_by_a_selection(tmp_path):
     path = written(tmp_path, backups("db", [0]), has_index=False)
     append_as_1_2(path, ["{"])

@@ -1,6 +1,7 @@
 """The history folds routine backups, begins where people want, and never stops the cycles."""
 
 import asyncio
+import json
 import re
 import threading
 from contextlib import closing
@@ -16,12 +17,14 @@ from qlop.model.action import expect
 from qlop.model.action.verb import Verb
 from qlop.model.history.records import Outcome
 from qlop.model.text.line import plain
+from qlop.reporting.render import history_folding
 from tests.adapters.journal.records import at, finished, intended
 from tests.adapters.journal.test_selection import DAY, backups, written
 from tests.cli.daemon import served
 from tests.cycle.controller.test_loop import LoopSetup
 from tests.daemon.web.test_server import ask
 from tests.daemon.web.views import VIEW, Obedient
+from tests.planted_bugs import planted
 
 pytestmark = pytest.mark.real
 
@@ -49,7 +52,7 @@ def test_routine_backups_are_one_line_of_text_and_stay_in_json():
     assert ask("/history?as=text", view).text.count("\n") == 2
     document, lines = history_query.changes(view)
     assert re.search(
-        "routine backups of simrs-1 until .*: 8 made, 1 deleted\n.*--all", plain(lines)
+        "routine backups of simrs-1 until .*: 8 made, 1 deleted\n.*--all", plain(lines())
     )
     assert [one["ending"] for one in document()] == ["succeeded"] * 9
     assert ask("/full-history/simrs?as=text", view).text.count("succeeded") == 9
@@ -69,14 +72,27 @@ def test_routine_backups_are_one_line_of_text_and_stay_in_json():
 def test_unusual_backup_keeps_its_line(unusual):
     _, lines = history_query.changes(view_of([*WEEK, *unusual]))
 
-    assert "7 made" in plain(lines)
-    assert plain(lines).count("back-up simrs-1") == 1
+    assert "7 made" in plain(lines())
+    assert plain(lines()).count("back-up simrs-1") == 1
+
+
+def test_daemon_makes_only_the_form_that_is_asked_for():
+    def answer(query):
+        return json.loads(ask(f"/history?{query}", view_of(WEEK)).text)
+
+    both = answer("as=lines")
+
+    assert all(both.values())
+    assert answer("as=lines&only=lines") == both | {"document": None}
+    assert answer("as=lines&only=document") == both | {"lines": []}
+    with planted(history_folding.folded):
+        assert answer("") == both["document"]
 
 
 def test_second_attempt_keeps_its_line():
     again = [*night(-1, {"outcome": Outcome.FAILED}), *night(-1, attempt=2), *WEEK]
 
-    assert "attempt 2: succeeded" in plain(history_query.changes(view_of(again))[1])
+    assert "attempt 2: succeeded" in plain(history_query.changes(view_of(again))[1]())
 
 
 @pytest.mark.parametrize(
@@ -111,7 +127,7 @@ def test_since_without_entries_says_why(since, status, text):
 @pytest.mark.parametrize("since", [None, "1h"])
 def test_mistyped_name_does_not_look_like_a_guest_without_changes(since):
     def text(name, **more):
-        return plain(history_query.changes(replace(view_of([]), **more), name, since)[1])
+        return plain(history_query.changes(replace(view_of([]), **more), name, since)[1]())
 
     assert re.search("no guest or service spkk.*\n.*spk", text("spkk"))
     assert text("spk").startswith("No changes")

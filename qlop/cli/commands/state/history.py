@@ -55,7 +55,8 @@ def history(
     path = ["incidents" if only_incidents else route, *([name] if name else [])]
     if begin:
         path += ["since", begin]
-    reply = daemon_client.ask(socket, *path, timeout_s=HISTORY_S)
+    only = "document" if as_json else "lines"
+    reply = daemon_client.ask(socket, *path, timeout_s=HISTORY_S, only=only)
     if isinstance(reply, daemon_client.Refusal) and reply.status == 503:
         for text in (*reply.message.splitlines(), "The history below is read from its files."):
             terminal.show_note(text)
