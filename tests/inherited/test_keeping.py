@@ -220,3 +220,18 @@ def test_login_in_the_notes_keeps_no_later_change_out_of_git(tmp_path):
         assert "Hunter2" not in git_log(site, "-p")
         assert "Hunter2" in site.guest("lis").config["description"]
         assert "NEEDS YOU (0)" in said(site, "qlop status")
+
+
+def test_first_protection_is_kept_while_a_write_of_qlop_waits(tmp_path):
+    with adopted(tmp_path, "unifi", keeps=True) as site:
+        site.may_fail = {"configure"}
+        site.do("fault 595 route='PUT */config' times=3")
+        site.add("unifi", "tags: [prod]")
+        site.wait(20)
+        assert "tags" not in site.guest("unifi").config
+
+        site.guest("unifi").config["protection"] = "1"
+        site.wait(2 * KEPT_S)
+
+        assert "prod" in site.guest("unifi").config["tags"]
+        assert spec_in_git(site, "unifi").get("protection") is True

@@ -13,6 +13,7 @@ from qlop.model.action import action as act
 from qlop.model.desired.change_policy import POOL, POWER, ChangeMode
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest import wording
+from qlop.model.guest.device import UPGRADE_OPTION
 from qlop.model.guest.guest import Power
 from qlop.model.guest.purpose import purpose_of
 from qlop.model.history.by_hand import NOT_KNOWN, SIZE, HandChange, HandState, Watched
@@ -414,5 +415,8 @@ def _written(
 
 
 def _unnamed(guest: Watched, keys: set[str]) -> dict[str, str]:
-    is_needed = keys - {NOTES} and unnamed.WATCHED in (guest.values or ())
-    return {unnamed.WATCHED: _ANY} if is_needed else {}
+    """Return the options of a write. ``as_sent`` may add ``ciupgrade`` to them."""
+    written = keys - {NOTES}
+    if not written or unnamed.WATCHED not in (guest.values or ()):
+        return {}
+    return {unnamed.WRITTEN + key: _ANY for key in sorted({*written, UPGRADE_OPTION})}

@@ -22,7 +22,9 @@ from qlop.rules.ownership.marks import config_of
 from qlop.rules.reverts import fields
 
 WATCHED = "unnamed"
-"""Among the values: they have these settings. Among the expected ones: qlop may write any of them."""
+"""Among the values: they have these settings. Older records expect it: qlop may write any of them."""
+WRITTEN = "written."
+"""Among the expected values, before an option: qlop may write the settings of this option."""
 _PREFIX = "unnamed."
 _LEFT_ALONE = frozenset({"boot.order", "machine.type", "ostype", "arch", "unprivileged"})
 """PVE writes these itself, or they belong to the creation of a guest."""
@@ -42,6 +44,8 @@ def earlier_values(
     for name, value in _present(want, guest):
         last, key = old.get(_PREFIX + name, ""), fields.key_of(name)
         if last == stored(name, value) or name in old or last.startswith(HASHED):
+            continue
+        if WRITTEN + key in before.expected:
             continue
         is_new_device = (key in have.disks or key in have.nics) and old.get(key) != PRESENT
         is_same = any(fields.has_value(guest, have, name, one) for one in (last, ""))
