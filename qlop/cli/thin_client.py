@@ -38,8 +38,10 @@ def answer(arguments: list[str]) -> int | None:
         match command, names:
             case "history", []:  # Only a daemon that answers gets more time.
                 return _show(path, command, HISTORY_S) if _knows_zone(path) else None
-            case ("status", []) | ("explain" | "history", [_]):
-                return _show(path, "/".join(quote(part, safe="") for part in (command, *names)))
+            case "status", []:
+                return _show(path, "page/status-without-bugs")
+            case "explain" | "history", [name]:
+                return _show(path, f"{command}/{quote(name, safe='')}")
             case "plan", [] | [_] if path.exists():
                 return _plan(path, Path(names[0]) if names else None, file)
             case _:
@@ -52,18 +54,17 @@ def answer(arguments: list[str]) -> int | None:
 
 def _show(socket: Path, route: str, timeout_s: float = TIMEOUT_S) -> int | None:
     form = "ansi" if output.is_colored(sys.stdout) else "text"
-    status, text = local_socket.request(socket, f"GET /{route}?as={form}", b"", timeout_s)
-    if status != 200 or (b" UTC" in text and not _knows_zone(socket)):
+    request = f"GET /{route}?as={form}&needs-zone"
+    status, text = local_socket.request(socket, request, b"", timeout_s)
+    if status != 200:
         return None
-    if route == "status" and b"Not checked because of a bug" in text:
-        return None  # The complete command line knows the exit code.
     output.write(sys.stdout, output.fitted(sys.stdout, text.decode()))
     return 0
 
 
 def _knows_zone(socket: Path) -> bool:
-    _, zone = local_socket.request(socket, "GET /time-zone?as=text", b"", TIMEOUT_S)
-    return zone != b"unknown\n"
+    status, _ = local_socket.request(socket, "GET /time-zone?as=text&needs-zone", b"", TIMEOUT_S)
+    return status == 200
 
 
 def _plan(socket: Path, directory: Path | None, config: Path | None) -> int | None:

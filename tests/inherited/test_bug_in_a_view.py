@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from qlop.cli import daemon_client, main, options
+from qlop.cli import daemon_client, main, options, thin_client
 from qlop.cli.doctor import machine
 from qlop.cycle.controller import features, order_watch
 from qlop.cycle.planner import planner
@@ -69,6 +69,7 @@ def test_bug_in_a_gauge_the_page_or_the_status_hides_only_that_part(tmp_path):
             shown = typed(site, "qlop status --all", fails=True)
             plain = typed(site, "qlop status", fails=True)
             document = json.loads(site.type("qlop status --json", fails=True))
+            assert thin_client.answer(["status"]) is None
         assert "DONE (not checked)" in plain
         assert "Nothing is down" not in plain
         assert "Nodes Not checked because of a bug: Nodes." in shown
@@ -77,6 +78,7 @@ def test_bug_in_a_gauge_the_page_or_the_status_hides_only_that_part(tmp_path):
         assert [guest["name"] for guest in document["guests"]] == ["wiki"]
 
         assert "Nothing is down" in typed(site, "qlop status")
+        assert thin_client.answer(["status"]) == 0
 
 
 @pytest.mark.parametrize("function", [active_orders.fold, order_watch.with_true_ends])
@@ -108,6 +110,7 @@ def test_views_say_that_there_is_no_plan(tmp_path):
         assert "Not checked because of a bug: the plan." in shown
         assert "Nothing is down" not in shown
         assert "1/1" not in shown
+        assert thin_client.answer(["status"]) is None
         assert "bug" in typed(site, "qlop explain wiki")
         assert "A bug in qlop stops all changes" in get(site, "/plan", 503)
         for view in ("overview", "guest", "service", "services", "plan", "events", "commits"):

@@ -55,10 +55,13 @@ def document_answer(
 ) -> web.Response:
     """Return the document, its text or both, as the parameter ``as`` says.
 
-    The text has its times in the time zone of the site. Another thread must pass the ``view``.
+    The text has its times in the time zone of the site. While that is unknown, it has UTC, or the
+    parameter ``needs-zone`` refuses it. Another thread must pass the ``view``.
     """
     if "as" in request.query and (view := view or request.app[CONTROL].view()).zone is not None:
         lines = in_zone(lines, view.zone, view.now)
+    elif "needs-zone" in request.query:
+        return text_answer("The time zone of the site is not known yet.\n", 409)
     match request.query.get("as", "json"):
         case "json":
             return web.json_response(made(document))

@@ -126,6 +126,7 @@ ROUTES: Routes = {
     "GET /in-force": _in_force,
     "GET /names/{name}": _name,
     "GET /page/labels": _labels,
+    "GET /page/status-without-bugs": partial(status_query.briefing, refuses_bugs=True),
     "GET /page/silenced": order_query.silenced,
     "GET /plan": _plan,
     "GET /explain/{name}": explain_query.explanations,

@@ -16,7 +16,9 @@ from qlop.reporting.render.status.briefing.briefing import briefing_of
 from qlop.reporting.render.status.situation import situation_of
 
 
-def briefing(view: View, since: str | None = None, *, is_whole: bool = False) -> LateAnswer:
+def briefing(
+    view: View, since: str | None = None, *, is_whole: bool = False, refuses_bugs: bool = False
+) -> LateAnswer:
     """Return what is down, what needs a person, what waits, and what qlop has done."""
     has_failed_cycle = bug_query.cycles_fail(view)
     orders = (
@@ -43,6 +45,8 @@ def briefing(view: View, since: str | None = None, *, is_whole: bool = False) ->
     lines += situation.parts.lines(
         "the orders", lambda: wrapped(bug_query.order_lines(orders, finished, is_whole=is_whole))
     )
+    if refuses_bugs and (situation.parts.failed or situation.not_checked):
+        raise NoAnswerError(409, "A bug hides a part of the status.\n")
 
     def document() -> Plain:
         found = status.briefing_document(situation, parts)

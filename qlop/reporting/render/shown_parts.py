@@ -63,5 +63,5 @@ def not_checked_in(status: Status, *, has_failed_cycle: bool) -> tuple[str, ...]
 
 
 def not_checked_text(names: Iterable[str]) -> str:
-    """Return the sentence that names failed parts. ``thin_client`` looks for its first words."""
+    """Return the sentence that names failed parts."""
     return f"Not checked because of a bug: {', '.join(names)}."
