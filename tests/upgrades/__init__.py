@@ -12,6 +12,7 @@ d5a3ecb8 is 1.2.0, with the state of its stopped daemon. ``pve.jsonl`` has all w
 79ce5e30 is 1.4.0, in the same two roles. Its third site is in the middle of a failback.
 2211e33e is 1.5.0, in the same two roles, with checks. Its third site is in the middle of a disk move.
 0e424060 is 1.6.0, with manifests that rely on its defaults. ``status.json`` has its last status.
+Its watcher and its site ``silenced`` have silences, and notes of databases without a check.
 """
 
 from pathlib import Path
