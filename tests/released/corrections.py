@@ -49,6 +49,7 @@ def entries() -> list[dict]:
 
 def checked(listed: list[dict]) -> list[dict]:
     for entry in listed:
+        assert entry.get("concerns"), f"Say what users it concerns: {entry}"
         assert entry.get("gain"), f"Say what users gain: {entry}"
         assert entry.get("step"), f"Say what users do at the upgrade: {entry}"
     return listed

@@ -10,6 +10,7 @@ from tests.released import corrections, facts, records
 from tests.released.stories import STORIES
 
 CHANGELOG = Path(__file__).parents[2] / "CHANGELOG.md"
+ROW = "| {concerns} | {gain} | {step} |"
 
 
 def test_last_release_has_played_its_stories():
@@ -29,16 +30,21 @@ def test_edited_record_is_refused():
         records.steps_in(text.replace("\t2\t", "\t0\t"))
 
 
-def test_changelog_has_exactly_the_gains_and_steps_of_the_corrections():
+def test_changelog_has_exactly_the_corrections():
     unreleased = CHANGELOG.read_text().partition(f"\n## {records.release()}\n")[0]
-    table = unreleased.partition("| what you gain | what to do |\n|---|---|\n")[2]
-    rows = table.partition("\n\n")[0].splitlines()
+    head = "| whom it concerns | what you gain | what to do |\n|---|---|---|\n"
+    rows = unreleased.partition(head)[2].partition("\n\n")[0].splitlines()
 
-    assert rows == [f"| {entry['gain']} | {entry['step']} |" for entry in corrections.entries()]
+    assert rows == [ROW.format_map(entry) for entry in corrections.entries()]
 
 
-@pytest.mark.parametrize("entry", [{"gain": "Backups stay."}, {"step": "Nothing."}])
-def test_correction_needs_a_gain_and_a_step(entry):
+@pytest.mark.parametrize("key", ["concerns", "gain", "step"])
+def test_correction_needs_its_users_a_gain_and_a_step(key):
+    entry = {"concerns": "Scripts", "gain": "Backups stay.", "step": "Add `--yes`."}
+    assert corrections.checked([entry]) == [entry]
+
+    del entry[key]
+
     with pytest.raises(AssertionError, match="Say what users"):
         corrections.checked([entry])
 
