@@ -22,6 +22,7 @@ def route(control: Control) -> web.RouteDef:
         except CommandError as error:
             return text_answer(f"No inventory was written: {error}\n", 503)
         view = replace(view, status=replace(view.status, usage=usage))
-        return document_answer(request, *guests_query.hosts(view))
+        document, _ = guests_query.hosts(view)
+        return document_answer(request, document, [])
 
     return web.get("/inventory", answer)
