@@ -12,6 +12,7 @@ DAEMON_GC_THRESHOLD = 10_000
 _END_SOON = {"plan", "import", "new", "backups"}
 """These commands need almost all of their objects until they end."""
 _ONLY_READ = {"status", "explain", "history", "plan"}
+_NO_OPEN_FILES = {*_ONLY_READ, "import", "new", "backups"}
 
 
 def main() -> None:
@@ -23,11 +24,7 @@ def main() -> None:
     try:
         _run(arguments)
     except SystemExit as end:
-        if (
-            arguments
-            and arguments[0] in {*_ONLY_READ, "import", "new", "backups"}
-            and isinstance(end.code, int)
-        ):
+        if arguments and arguments[0] in _NO_OPEN_FILES and isinstance(end.code, int):
             # These commands have no open file, so Python need not take a thousand modules apart.
             sys.stdout.flush()
             sys.stderr.flush()

@@ -75,7 +75,8 @@ class GuestReader:
             )
             if listed != guest:
                 continue
-            seen.config, seen.config_due = guest.config, False
+            seen.config = guest.config
+            seen.config_due = False
             if isinstance(guest.snapshots, Known):
                 seen.snapshots = guest.snapshots
             self.memory.read_at[vmid] = observed.configs_at[vmid]
