@@ -41,20 +41,13 @@ _NO_ENVIRONMENT = (
     _session("self.trust_env = False", "self.trust_env = True"),
     _session("send(request, timeout=timeout)", 'send(request, **{**_, "timeout": timeout})'),
 )
-_ONLY_OUR_CAS = (
-    _adapter(
-        "host, _ = super().build_connection_pool_key_attributes(request, True)\n"
-        "        return host, {}",
-        "return super().build_connection_pool_key_attributes(request, verify, cert)",
-    ),
-    _adapter(
-        "super().get_connection_with_tls_context(request, True)",
-        "super().get_connection_with_tls_context(request, verify, proxies)",
-    ),
-    _adapter(
-        '"""Do nothing: the context verifies certificates."""',
-        "super().cert_verify(conn, url, verify, cert)",
-    ),
+_ONLY_OUR_CAS = _adapter(
+    '"""Do nothing: the context verifies certificates."""',
+    "super().cert_verify(conn, url, verify, cert)",
+)
+_NO_PROXY = _adapter(
+    "self._pool or connection_from_url(str(request.url), ssl_context=self._context)",
+    "super().get_connection_with_tls_context(request, verify, proxies)",
 )
 
 TRAPS = (
@@ -105,7 +98,10 @@ TRAPS = (
     ),
     Trap(
         name="a redirection is followed, with the token",
-        guards=(_session("self.adapter.send(request, ", "super().send(request, stream=True, "),),
+        guards=(
+            _session("self.adapter.send(request, ", "super().send(request, stream=True, "),
+            _adapter("response = Response()", "response = super().build_response(req, resp)"),
+        ),
         test=f"{TRAPS_FILE}::test_redirection_is_not_followed",
     ),
     Trap(
@@ -120,17 +116,17 @@ TRAPS = (
     ),
     Trap(
         name="the CAs in REQUESTS_CA_BUNDLE and CURL_CA_BUNDLE are trusted",
-        guards=(*_NO_ENVIRONMENT, *_ONLY_OUR_CAS),
+        guards=(*_NO_ENVIRONMENT, _ONLY_OUR_CAS),
         test=f"{TRAPS_FILE}::test_ca_in_the_environment_is_not_trusted",
     ),
     Trap(
         name="the CAs that are installed with requests are trusted",
-        guards=_ONLY_OUR_CAS,
+        guards=(_ONLY_OUR_CAS,),
         test=f"{TRAPS_FILE}::test_cas_of_requests_are_not_trusted",
     ),
     Trap(
         name="a proxy in the environment receives the calls",
-        guards=(*_NO_ENVIRONMENT, _ONLY_OUR_CAS[1]),
+        guards=(*_NO_ENVIRONMENT, _NO_PROXY),
         test=f"{TRAPS_FILE}::test_proxy_in_the_environment_is_not_used",
     ),
     Trap(
@@ -182,7 +178,7 @@ TRAPS = (
     ),
     Trap(
         name="a change is sent on an old connection while the server closes it",
-        guards=(_session("self.adapter.forget_connections()", "pass"),),
+        guards=(_session("if call.is_mutation:", "if False:"),),
         test=f"{CLIENT}::test_every_change_gets_a_new_connection",
     ),
     Trap(

@@ -8,15 +8,16 @@ import time
 from http.client import HTTPResponse
 from typing import Any, override
 
-from requests import PreparedRequest
+from requests import PreparedRequest, Response
 from requests.adapters import HTTPAdapter
+from urllib3 import HTTPConnectionPool, connection_from_url
 from urllib3.connection import HTTPSConnection
 
 from qlop.adapters.pve.http import tls
 
 
 class TrustingAdapter(HTTPAdapter):
-    """Connects to trusted servers, and notes whether a request was sent.
+    """Connects to one trusted server, and notes whether a request was sent.
 
     ``sent`` is true as soon as the first byte of a request may have been sent. ``deadline`` is
     that of the next request and its answer, by ``time.monotonic``.
@@ -25,15 +26,20 @@ class TrustingAdapter(HTTPAdapter):
     def __init__(self, context: ssl.SSLContext, pins: tuple[str, ...]) -> None:
         self._context = context
         self._connection_class = _connection_class(self, pins)
+        self._pool: HTTPConnectionPool | None = None
         self._sock: tls.TimedSocket | None = None
         self.sent = False
         self.is_aborted = False
         self.deadline = math.inf
-        super().__init__(pool_connections=1, pool_maxsize=1, max_retries=0)
+        super().__init__(max_retries=0)
 
-    def forget_connections(self) -> None:
-        """Close all connections, because a change needs a new one."""
-        self.poolmanager.clear()
+    @override
+    def close(self) -> None:
+        """Close the connection. The next request gets a new one."""
+        pool = self._pool
+        self._pool = None
+        if pool is not None:
+            pool.close()
 
     def extend(self, seconds: float) -> None:
         """Give the current request ``seconds`` from now on. An upload has no fixed duration."""
@@ -58,22 +64,6 @@ class TrustingAdapter(HTTPAdapter):
         self.sent = True
 
     @override
-    def init_poolmanager(
-        self, connections: int, maxsize: int, block: bool = False, **pool_kwargs: Any
-    ) -> None:
-        super().init_poolmanager(
-            connections, maxsize, block, ssl_context=self._context, **pool_kwargs
-        )
-
-    @override
-    def build_connection_pool_key_attributes(
-        self, request: PreparedRequest, verify: object, cert: object = None
-    ) -> Any:
-        # Only the address. Otherwise requests would also trust its own CAs.
-        host, _ = super().build_connection_pool_key_attributes(request, True)
-        return host, {}
-
-    @override
     def cert_verify(self, conn: Any, url: str, verify: object, cert: object) -> None:
         """Do nothing: the context verifies certificates."""
 
@@ -85,9 +75,18 @@ class TrustingAdapter(HTTPAdapter):
         proxies: object = None,
         cert: object = None,
     ) -> Any:
-        pool: Any = super().get_connection_with_tls_context(request, True)
+        # Only our context. Otherwise requests would also trust its own CAs.
+        pool = self._pool or connection_from_url(str(request.url), ssl_context=self._context)
         pool.ConnectionCls = self._connection_class  # urllib3 has no parameter for it.
+        self._pool = pool
         return pool
+
+    @override
+    def build_response(self, req: PreparedRequest, resp: Any) -> Response:
+        """Return only the answer of urllib3. A search for its cookies and encoding takes time."""
+        response = Response()
+        response.raw = resp
+        return response
 
 
 class _FinalResponse(HTTPResponse):

@@ -16,11 +16,12 @@ import warnings
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from http.client import HTTPException
 from typing import Any, override
 
-from requests import ConnectTimeout, PreparedRequest, Response, Session
+from requests import ConnectTimeout, PreparedRequest, Request, Response, Session
+from urllib3 import HTTPResponse
 from urllib3.exceptions import HTTPError
 
 from qlop.adapters.pve.http import no_answer, wire
@@ -125,10 +126,10 @@ class Exchanges:
                 response = session.ask(call, _SILENCE_S)
                 content_type = response.headers.get("Content-Type", "").lower()
                 is_file = content_type.startswith("application/octet-stream")
-                refusal = None if is_file and response.status_code == 200 else _answer(response)
+                refusal = None if is_file and response.status == 200 else _answer(response)
             except _FAILURES as error:
                 raise session.failure(call, error) from None
-            with response:
+            with closing(response):
                 yield refusal or Download(response, authority, call)
 
     def close(self) -> None:
@@ -146,7 +147,7 @@ class Download:
     caller must check that it is complete.
     """
 
-    def __init__(self, response: Response, authority: str, call: PveCall) -> None:
+    def __init__(self, response: HTTPResponse, authority: str, call: PveCall) -> None:
         self._response = response
         self._authority = authority
         self._call = call
@@ -158,7 +159,7 @@ class Download:
             NoAnswerError: if the connection fails.
         """
         try:
-            return self._response.raw.read(count, decode_content=False)
+            return self._response.read(count, decode_content=False)
         except _FAILURES as error:
             raise no_answer.lost(self._call, self._authority, error) from None
 
@@ -171,10 +172,9 @@ class _Session(ProxmoxHttpSession):  # type: ignore[misc] # proxmoxer has no typ
         self._settings = settings
         self._authority = authority
         self._timeout_s = math.inf
-        self.trust_env = False  # Ignore CAs and proxies of the environment, and .netrc.
+        self.trust_env = False  # Do not look for CAs and proxies in the environment.
         self.adapter = TrustingAdapter(context, settings.fingerprints)
         self.mount("https://", self.adapter)
-        self.headers = wire.HEADERS
 
     def exchange(self, call: PveCall, timeout_s: float) -> HttpAnswer | NoAnswerError:
         """Send ``call``, and return the whole answer or the error. This blocks."""
@@ -191,7 +191,7 @@ class _Session(ProxmoxHttpSession):  # type: ignore[misc] # proxmoxer has no typ
                 raise no_answer.interrupted(self._authority, error) from None
             return self.failure(call, error)
 
-    def ask(self, call: PveCall, timeout_s: float, form: UploadForm | None = None) -> Response:
+    def ask(self, call: PveCall, timeout_s: float, form: UploadForm | None = None) -> HTTPResponse:
         """Send ``call``, and return the start of the answer. A change gets a new connection.
 
         The server may close an old connection while qlop sends the request. Then it would be
@@ -200,7 +200,7 @@ class _Session(ProxmoxHttpSession):  # type: ignore[misc] # proxmoxer has no typ
         self._timeout_s = max(0.1, timeout_s)
         self.adapter.sent = False
         if call.is_mutation:
-            self.adapter.forget_connections()
+            self.adapter.close()
 
         user, _, token = self._settings.token_id.partition("!")
         secret = self._settings.token_secret.get_secret_value()
@@ -210,10 +210,10 @@ class _Session(ProxmoxHttpSession):  # type: ignore[misc] # proxmoxer has no typ
 
         url = f"https://{self._authority}/api2/json{call.path}"
         if form is not None:  # proxmoxer would need a file, or all of it in memory.
-            return Session.request(self, "POST", url, data=form, headers=form.headers)
+            return Session.request(self, "POST", url, data=form, headers=form.headers).raw
         resource = ProxmoxResource(base_url=url, session=self, serializer=_Received)
         response: Response = getattr(resource, call.method.name.lower())(**wire.parameters(call))
-        return response
+        return response.raw
 
     def failure(self, call: PveCall, error: Exception) -> NoAnswerError:
         """Return the error of a request, which says whether it was sent."""
@@ -228,6 +228,13 @@ class _Session(ProxmoxHttpSession):  # type: ignore[misc] # proxmoxer has no typ
         return _Received(super().request(method, url, **options))
 
     @override
+    def prepare_request(self, request: Request) -> PreparedRequest:
+        """Add the headers and the token. There are no cookies or hooks to merge, and no .netrc."""
+        request.headers = {**wire.HEADERS, **request.headers}
+        request.auth = self.auth
+        return request.prepare()
+
+    @override
     def send(self, request: PreparedRequest, **_: object) -> Response:
         """Send one request. Its base class would also keep cookies, and read redirections.
 
@@ -237,26 +244,27 @@ class _Session(ProxmoxHttpSession):  # type: ignore[misc] # proxmoxer has no typ
         return self.adapter.send(request, timeout=timeout)
 
 
-def _answer(response: Response) -> HttpAnswer:
-    with response:
+def _answer(response: HTTPResponse) -> HttpAnswer:
+    headers = {name.lower(): value for name, value in response.headers.itermerged()}
+    with closing(response):
         return HttpAnswer(
-            status=response.status_code,
-            reason=response.reason,
-            content_type=response.headers.get("Content-Type", "").lower(),
+            status=response.status,
+            reason=response.reason or "",
+            content_type=headers.get("content-type", "").lower(),
             body=b"".join(_chunks(response)),
-            date=date_of(response.headers.get("Date")),
-            headers=dict(response.headers.lower_items()),
+            date=date_of(headers.get("date")),
+            headers=headers,
         )
 
 
-def _chunks(response: Response) -> Iterator[bytes]:
+def _chunks(response: HTTPResponse) -> Iterator[bytes]:
     """Yield the parts of a body, up to a maximum length.
 
     Compressed bodies are not unpacked: qlop does not ask for them, and they could contain
     gigabytes.
     """
     length = 0
-    for chunk in response.raw.stream(_CHUNK_BYTES, decode_content=False):
+    for chunk in response.stream(_CHUNK_BYTES, decode_content=False):
         length += len(chunk)
         wire.check_length(length)
         yield chunk

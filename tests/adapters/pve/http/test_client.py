@@ -15,6 +15,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+import proxmoxer.core
 import pytest
 from pydantic import SecretStr
 
@@ -610,7 +611,7 @@ def test_token_is_never_logged(
 ) -> None:
     call = PveCall(method=Method.PUT, route="/x", params={"cipassword": "open sesame"})
     with caplog.at_level(logging.DEBUG):
-        logging.getLogger("proxmoxer.core").setLevel(logging.DEBUG)
+        proxmoxer.core.logger.setLevel(logging.DEBUG)
         with serving(certificate, always(Answer(status=500, reason="no", body=b""))) as server:
             error = refusal(server, call)
     written = caplog.text + "".join(capfd.readouterr()) + repr(error) + repr(error.__context__)
