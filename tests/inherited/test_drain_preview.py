@@ -13,7 +13,8 @@ pytestmark = [pytest.mark.real, pytest.mark.slow]  # It runs a daemon in virtual
 
 def dialog(site, kind, node):
     form = {"kind": kind, "target": node}
-    lines = site.awaited(move_preview.lines(site.daemon, form, site.view(), by="ani@mgmt"))
+    control = site.daemon.control
+    lines = site.awaited(move_preview.lines(control, form, site.view(), by="ani@mgmt"))
     return " ".join(plain(lines).split())
 
 

@@ -223,6 +223,7 @@ export default {
   "Guests are returning": "Guest sedang kembali",
   "In maintenance": "Dalam pemeliharaan",
   "{moved} of {total} guests moved": "{moved} dari {total} guest dipindahkan",
+  "Still to move: {count}": "Belum dipindahkan: {count}",
   "State": "Status",
   "Last backup": "Cadangan terakhir",
   "Details": "Keterangan",

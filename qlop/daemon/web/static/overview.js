@@ -93,8 +93,9 @@ function drainProgress({ state, cause, warning, moved, total }) {
     returning: ["change", t("Guests are returning")],
     unknown: ["unknown", t("In maintenance")],
   }[state];
+  const progress = state === "returning" ? t("Still to move: {count}", { count: total - moved }) : t("{moved} of {total} guests moved", { moved, total });
   return html`
-    <p><span class="badge ${tone}">${word}</span> ${total > 0 && t("{moved} of {total} guests moved", { moved, total })}</p>
+    <p><span class="badge ${tone}">${word}</span> ${total > 0 && progress}</p>
     ${(cause || warning) && html`<p class="minor"><${Message} text="${cause} ${warning}" /></p>`}
   `;
 }

@@ -125,6 +125,8 @@ def move_news(before: Sequence[GuestMove], now: Sequence[GuestMove]) -> Iterator
 def summary_text(drain: NodeDrain, *, is_beside_name: bool = False) -> str:
     """Return the state of a node, with the progress, the data to copy and the expected time."""
     progress = f"{drain.moved} of {counted(drain.moved + len(drain.guests), 'guest')} moved"
+    if drain.state is DrainState.RETURNING:  # ``moved`` includes the guests that have never left.
+        progress = f"{counted(len(drain.guests), 'guest')} to move"
     if drain.expected_s:
         expected = age_text(timedelta(seconds=drain.expected_s))
         progress += f", {rounded_size(drain.copy_bytes)} to copy, about {expected} left"

@@ -1,6 +1,6 @@
 """What the daemon shows of nodes in maintenance, and of the room for a failure."""
 
-from collections.abc import Iterable
+from collections.abc import Sequence
 from dataclasses import replace
 from datetime import timedelta
 
@@ -16,14 +16,17 @@ from qlop.model.text.gauge import Series, StatusGauge, of_each
 from qlop.model.verdict import Hold
 
 REMINDER_AFTER = timedelta(days=1)
+Holds = set[tuple[str, Hold | None]]
+"""The guests whose hold is a problem of its own, with its message and its remedy."""
 
 
-def problems(status: Status, others: Iterable[Problem]) -> list[Problem]:
+def problems(status: Status, others: Sequence[Problem]) -> list[Problem]:
     """Return the nodes in maintenance, and their blocked guests unless a request names them."""
     if not status.drains:
         return []
     told = {one.subject for one in others if one.request or one.hold is Hold.DRAIN}
-    own = (found for drain in status.drains for found in _of_drain(drain, told))
+    holds = {(other.subject, other.hold) for other in others if other.is_shown}
+    own = (found for drain in status.drains for found in _of_drain(drain, told, holds))
     return [*own, *_forgotten(status)]
 
 
@@ -50,7 +53,7 @@ def _forgotten(status: Status) -> Problems:
         )
 
 
-def _of_drain(drain: NodeDrain, told: set[str]) -> Problems:
+def _of_drain(drain: NodeDrain, told: set[str], holds: Holds) -> Problems:
     cause = f" ({drain.cause})" if drain.cause else ""
     remedy: str = Remedy("To end it: ", command("qlop", "revoke", drain.node), ".")
     if drain.is_declared or drain.state is DrainState.RETURNING:
@@ -70,12 +73,13 @@ def _of_drain(drain: NodeDrain, told: set[str]) -> Problems:
     yield node
     for guest in drain.guests:
         if guest.state is MoveState.BLOCKED and guest.name not in told:
+            message = guest_text(guest)
+            remedy = guest.remedy
+            if guest.hold and (guest.name, guest.hold) in holds:
+                message = f"has not moved for the drain of {drain.node}."
+                remedy = ""
             yield replace(
-                node,
-                subjects=(guest.name,),
-                message=guest_text(guest),
-                remedy=guest.remedy,
-                part_of=(node.key,),
+                node, subjects=(guest.name,), message=message, remedy=remedy, part_of=(node.key,)
             )
 
 

@@ -122,11 +122,16 @@ class _Layout:
         return lines + more_lines(_count(left_out))
 
     def within(self, rows: Sequence[Row], room: int | None) -> list[Line]:
-        """Return the rows that fit into ``room`` lines, and count the others. One always fits."""
+        """Return the rows that fit into ``room`` lines, and count the others.
+
+        The first row always fits. So does a drain, because it may warn against a reboot.
+        """
         lines: list[Line] = []
         for number, row in enumerate(rows):
             block, is_last = self._block(row), number == len(rows) - 1
-            if number and room is not None and len(lines) + len(block) + (not is_last) > room:
+            always_fits = number == 0 or any(note.topic == "drain" for note in row.notes)
+            is_too_long = room is not None and len(lines) + len(block) + (not is_last) > room
+            if is_too_long and not always_fits:
                 return lines + more_lines(_count(rows[number:]))
             lines += block
         return lines

@@ -24,7 +24,7 @@ from qlop.reporting.render.status.briefing.rows import (
 )
 from qlop.reporting.render.status.situation import Situation
 
-_FIRST_WAITS = ("order", "snapshot", "drain", "deletion")
+_FIRST_WAITS = ("drain", "order", "snapshot", "deletion")
 
 
 def present_rows(situation: Situation) -> list[tuple[Row, ...]]:
