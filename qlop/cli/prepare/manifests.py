@@ -88,7 +88,7 @@ class Manifests:
             {one.path: one.content for one in tree.files} for tree in (self._before, self.tree)
         )
         for path in self.changed:
-            old, new = (decoded(one.get(path, b""))[0].splitlines() for one in (before, after))
+            old, new = (decoded(files.get(path, b""))[0].splitlines() for files in (before, after))
             yield f"{self.root / path}:"
             lines = [*difflib.unified_diff(old, new, n=1, lineterm="")][2:]
             yield from (f"  {one}" for one in lines if not one.startswith("@@"))
