@@ -274,8 +274,8 @@ def test_guest_with_the_name_of_its_service_is_kept_while_a_removed_replica_wait
     site.vmid = site.guests()[0].vmid
     site.file.write_text(ERP)
     site.qlop("apply", None)
-    site.configure(site.vmid, protection="1")
+    site.configure(site.vmid, memory="8192")
 
     site.qlop("keep erp-app")
 
-    assert "protection: true" in site.file.read_text()
+    assert site.file.read_text() == ERP.replace("4GiB", "8GiB")
