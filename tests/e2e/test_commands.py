@@ -36,7 +36,7 @@ def test_plan_is_applied_and_shown_by_all_reading_commands(
 ) -> None:
     file = str(tmp_path / "plan.json")
     code, out, _ = qlop(capsys, "plan", "--out", file)
-    assert (code, "10 to create" in out) == (2, True), out
+    assert (code, "10 guests to create" in out) == (2, True), out
     later = out.partition("Then, if these actions succeed:")[2]
     assert "start simrs-1 (10002) on pve2  [hot]" in later
     assert "add backup-job/simrs" in later

@@ -168,7 +168,7 @@ def test_pull_request_is_planned_before_the_merge(guide: Guide, site: Site, clon
 
         variables = {**site.environment, "HEAD_COMMIT": head, "MERGE_COMMIT": merged}
         shell = Shell(directory=site.home, environment=variables)
-        assert guide.run(shell, "more-memory", code=2).count("1 to change") == 2
+        assert guide.run(shell, "more-memory", code=2).count("1 guest to change") == 2
         guide.run(shell, "--markdown")
         assert head[:10] in (site.home / "impact.md").read_text()
         assert merged[:10] in (site.home / "result.md").read_text()

@@ -194,12 +194,12 @@ def test_changes_in_pve_are_kept_by_one_command(tmp_path):
             site.in_gui(name, "PUT", "/config", onboot="0")
         site.wait(300)
 
-        assert_no_repeats(site, "plan", "status --all")
         (message,) = site.told("Keep it")
         assert "NAME" not in message
-        (keep,) = re.findall("Keep it: `(.*?)`", needs_you(site))
+        shown = re.findall("Keep it: `(.*?)`", needs_you(site))
+        assert shown == ["qlop keep lis", "qlop keep mail"]
+        (keep,) = re.findall("Keep it: `(.*?)`", message)
         assert keep == "qlop keep lis mail"
-        assert f"`{keep}`" in message
         site.type(keep)
         site.push("Keep the changes")
         site.wait(120)
@@ -215,7 +215,7 @@ def test_suspected_rename_is_one_item_and_one_guest(tmp_path):
         site.wait(900)
 
         assert needs_you(site).startswith(" (1) lab, lis Guest lis was probably renamed to lab.")
-        assert "Plan: 1 needs you. 1/2 guests match" in shown_by(site, "plan")
+        assert "Plan: 1 guest needs you. 1/2 guests match" in shown_by(site, "plan")
         assert "1/2 guests match" in shown_by(site, "status")
         (message,) = site.told("renamed")
         assert "same for" not in message

@@ -140,7 +140,7 @@ def test_reboot_is_refused_then_approved_for_tonight_then_made_now(
     declare(hospital.site, simrs=6)
     page.get_by_role("link", name="Plan").click()
     expect(page.get_by_role("region", name="What qlop does next")).to_contain_text(
-        "1 needs you (1 approval"
+        "1 guest needs you (1 approval"
     )
     ani.check_accessibility()
     assert guest.config["memory"] == "4096"

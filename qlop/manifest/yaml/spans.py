@@ -30,7 +30,6 @@ class Span:
         """Return whether the node is a mapping."""
         return isinstance(self.event, events.MappingStartEvent)
 
-
     @property
     def is_alias(self) -> bool:
         """Return whether the node repeats the one with the same ``anchor``."""

@@ -69,6 +69,7 @@ from qlop.reporting.descriptions.request import (
     network_lines,
     undoes_change_by_hand,
 )
+from qlop.reporting.render import subject_tally
 from qlop.reporting.render.finding import finding_document, findings_lines
 from qlop.reporting.render.outcomes import (
     all_names,
@@ -77,7 +78,6 @@ from qlop.reporting.render.outcomes import (
     outcome_lines,
     warnings_in,
 )
-from qlop.reporting.render.subject_tally import SubjectTally
 
 MESSAGE_LENGTH_MAX = 2000
 """Only text of other programs makes a message longer. It loses its end."""
@@ -177,9 +177,8 @@ def _counts_line(plan: Plan, later: Sequence[Planned]) -> Line:
     for subject, actions in _by_subject(plan.actions).items():
         by_verb[_VERBS[_symbol(actions)]].append(subject)
     held = [pair for pair in _held_verdicts(plan) if not pair[1].is_old_name]
-    tally = SubjectTally.of([*chain(*by_verb.values()), *(verdict.subject for verdict, _ in held)])
-    parts = [f"{tally.text(names)} to {verb}" for verb, names in by_verb.items() if names]
-    parts += _held_counts(held, plan, tally)
+    parts = [f"{subject_tally.text(names)} to {verb}" for verb, names in by_verb.items() if names]
+    parts += _held_counts(held, plan)
     summary = f"{', '.join(parts) or 'nothing to do'}."
     if not plan.actions:
         guests = [
@@ -202,9 +201,7 @@ def _counts_line(plan: Plan, later: Sequence[Planned]) -> Line:
     )
 
 
-def _held_counts(
-    held: Sequence[tuple[SubjectVerdict, Held]], plan: Plan, tally: SubjectTally
-) -> list[str]:
+def _held_counts(held: Sequence[tuple[SubjectVerdict, Held]], plan: Plan) -> list[str]:
     """Return how many subjects need a person, how many only wait, and how many are kept."""
 
     def having(*needs: Need) -> list[str]:
@@ -216,13 +213,13 @@ def _held_counts(
         impact = IMPACT_WORDS[max(planned.impact for planned in plan.awaiting_approval)]
         asks = f" ({counted(len(plan.awaiting_approval), 'approval')}, impact: {impact})"
     if urgent := having(Need.PERSON):
-        parts.append(f"{tally.with_verb(urgent, 'need')} you{asks}")
+        parts.append(f"{subject_tally.with_verb(urgent, 'need')} you{asks}")
     elif plan.fuses or asks:
         parts.append(f"changes need you{asks}")
     if waiting := having(Need.WAITS, Need.INTENDED):
-        parts.append(tally.with_verb(waiting, "wait"))
+        parts.append(subject_tally.with_verb(waiting, "wait"))
     if kept := having(Need.INFO):
-        parts.append(f"{tally.text(kept)} kept")
+        parts.append(f"{subject_tally.text(kept)} kept")
     return parts
 
 

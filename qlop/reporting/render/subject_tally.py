@@ -2,7 +2,6 @@
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
 
 from qlop.model.guest.build_mark import template_in_name
 from qlop.model.subject import SubjectKind, parse_subject
@@ -32,29 +31,17 @@ _NOUNS: Mapping[SubjectKind, str] = {
 }
 
 
-@dataclass(frozen=True, slots=True)
-class SubjectTally:
-    """Words the numbers of one line. A line with only guests has no nouns, as scripts expect."""
+def text(subjects: Iterable[str]) -> str:
+    """Return the number of each kind, the guests first."""
+    counts = _counts(subjects)
+    nouns = sorted(counts, key=lambda noun: (noun != _GUEST, noun))
+    return " and ".join(counted(counts[noun], noun) for noun in nouns)
 
-    has_nouns: bool
 
-    @staticmethod
-    def of(subjects: Iterable[str]) -> SubjectTally:
-        """Return the tally for a line about all these subjects."""
-        return SubjectTally(has_nouns=bool(_counts(subjects).keys() - {_GUEST}))
-
-    def text(self, subjects: Iterable[str]) -> str:
-        """Return the number of each kind, the guests first."""
-        counts = _counts(subjects)
-        if not self.has_nouns:
-            return str(counts.total())
-        nouns = sorted(counts, key=lambda noun: (noun != _GUEST, noun))
-        return " and ".join(counted(counts[noun], noun) for noun in nouns)
-
-    def with_verb(self, subjects: list[str], verb: str) -> str:
-        """Return ``1 guest waits``, or ``2 guests wait``."""
-        ending = "s" if _counts(subjects).total() == 1 else ""
-        return f"{self.text(subjects)} {verb}{ending}"
+def with_verb(subjects: list[str], verb: str) -> str:
+    """Return ``1 guest waits``, or ``2 guests wait``."""
+    ending = "s" if _counts(subjects).total() == 1 else ""
+    return f"{text(subjects)} {verb}{ending}"
 
 
 def _counts(subjects: Iterable[str]) -> Counter[str]:

@@ -48,7 +48,7 @@ def test_daemon_plans_the_manifests_of_the_caller(
 
     assert code == 2
     assert [file.content for tree in control.trees for file in tree.files] == [b"kind: Service\n"]
-    assert "Plan: 1 to create" in output.out
+    assert "Plan: 1 guest to create" in output.out
     assert "Planned from the state that the daemon read" in output.err
 
 

@@ -79,7 +79,7 @@ def ask(
         ("/backups?as=text", "No manifest declares backups"),
         ("/plan", '"fingerprint": "'),
         ("/status/all?as=text", "Guests"),
-        ("/plan?as=text", "Plan: 1 to create"),
+        ("/plan?as=text", "Plan: 1 guest to create"),
         ("/explain/web-1?as=text", "What will change"),
         ("/history", '"ending": "failed"'),
         ("/orders", '"book": "1:2/orders.sqlite3"'),

@@ -7,30 +7,29 @@ from qlop.model.ids import NodeName, VmId
 from qlop.model.outcomes.key_outcome import KeyOutcome, TakesEffect
 from qlop.model.plan.preview import nodes_no_worse
 from qlop.model.subject import Subject, SubjectKind
+from qlop.reporting.render import subject_tally
 from qlop.reporting.render.outcomes import meaning_text
-from qlop.reporting.render.subject_tally import SubjectTally
 
 
 def test_guests_and_files_are_counted_apart():
     guests = ["web-1", "web-2"]
     files = ["image/local:iso/a.iso", "file/web-1/etc/motd"]
-    tally = SubjectTally.of([*guests, *files])
 
-    assert tally.text([*files, *guests]) == "2 guests and 2 files"
-    assert tally.with_verb(guests[:1], "wait") == "1 guest waits"
+    assert subject_tally.text([*files, *guests]) == "2 guests and 2 files"
+    assert subject_tally.with_verb(guests[:1], "wait") == "1 guest waits"
 
 
-def test_line_with_only_guests_has_only_numbers():
+def test_replaced_guest_is_counted_as_a_guest():
     guests = ["web-1", "web-2@10001"]
 
-    assert SubjectTally.of(guests).with_verb(guests, "wait") == "2 wait"
+    assert subject_tally.with_verb(guests, "wait") == "2 guests wait"
 
 
 @pytest.mark.parametrize("kind", [kind for kind in SubjectKind if kind is not SubjectKind.GUEST])
 def test_nothing_else_is_counted_as_a_guest(kind):
     subjects = [str(Subject(kind, "a")), "web"]
 
-    assert SubjectTally.of(subjects).text(subjects).startswith("1 guest and 1 ")
+    assert subject_tally.text(subjects).startswith("1 guest and 1 ")
 
 
 def test_summary_begins_with_the_guests_that_keep_an_old_key():

@@ -396,7 +396,9 @@ def test_guest_that_is_destroyed_and_created_again_is_one_change() -> None:
     (found,) = explanation.explanations_of("web-1", inputs=worlds.INPUT, plan=replaced, records=())
     assert "because" not in line.plain(explain.explanation_lines(found, now=worlds.NOW))[:200]
     assert text.startswith("± web-1 (10001 on pve2)\n")
-    assert "Plan: 1 to change, 2 need you. 2 actions, worst impact: data loss." in text
+    assert (
+        "Plan: 1 guest to change, 2 guests need you. 2 actions, worst impact: data loss." in text
+    )
 
 
 def test_json_has_sorted_sets_and_other_values_as_text() -> None:
@@ -452,7 +454,7 @@ def test_hold_is_left_to_the_approval_list_if_it_says_no_more() -> None:
     assert [one for one in shown(same) if "Needs you" in one or "[approval]" in one] == []
     assert f"  ! db (10002): {different.message} [approval]" in shown(different)
     assert shown(same)[-1] == (
-        "Plan: 1 needs you (1 approval, impact: downtime). 0/1 guests match their manifests."
+        "Plan: 1 guest needs you (1 approval, impact: downtime). 0/1 guests match their manifests."
     )
 
 

@@ -336,5 +336,5 @@ def test_start_soon_after_an_undone_stop_is_no_second_stop(undoing):
     press(undoing, "start")
     said = undoing.qlop("plan", None)
 
-    assert "1 to change" in said
+    assert "1 guest to change" in said
     assert "qlop undid a stop" not in said
