@@ -2,14 +2,17 @@
 
 import contextlib
 import json
+import threading
 from dataclasses import replace
 
 import pytest
 
 from pvesim.cluster_spec import GuestSpec
-from qlop.cli import daemon_cycle, main, options
+from qlop.cli import daemon_cycle, main, options, read_cluster
 from qlop.daemon.wiring import reading
 from tests.inherited.site import adopted, part
+from tests.inherited.test_large_disks import NETWORK, with_large_disk
+from tests.inherited.test_replicas_in_turn import WEB
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]  # Each runs a daemon in virtual time.
 
@@ -22,11 +25,28 @@ ABOUT_ONE_GUEST = (
     "snapshot erp-app --for 1d --no-wait",
     "backup wiki --storage nas --no-wait",
 )
+WITH_OWN_PLAN = (
+    # The command, a part of its answer, and its most calls. A refusal follows the reads too.
+    ("restore erp-app --swap --dry-run", "vzdump-qemu-104", 45),
+    ("restore erp-app --undo --dry-run", "has no earlier guest", 32),
+    ("restore erp-app --file /etc --list", "only from a Proxmox Backup Server", 41),
+    ("drain pve2 --dry-run", "erp-app (104)", 41),
+    ("import erp-app --dry-run", "has a manifest already", 30),
+    ("import 9000 --dry-run", "template", 45),
+    ("access wiki", "not a service with allowFrom", 30),
+    ("recreate erp-app --yes", "not a missing guest", 32),
+    ("claim erp-app 104", "already has a guest", 32),
+    ("rename erp-app erp", "have no service erp", 30),
+    ("release vm200", "released: vm200", 30),
+    ("adopt vm200", "adopted: vm200", 30),
+    ("restore-test erp-app --no-wait", "restore-test of erp-app", 41),
+    ("test-copy wiki --for 1h --no-wait", "test-copy of wiki", 43),
+)
 
 
 def with_neighbours(count):
     """Return erp-app and wiki, and more VMs like erp-app. Their backups have no notes."""
-    spec = part("erp-app", "wiki")
+    spec = part("erp-app", "wiki", "debian-12-cloud")
     card = next(guest for guest in spec.guests if guest.vmid == 104).config["net0"]
     network = card.partition(",")[2]
     config = {"agent": "1", "memory": "128", "scsi0": "nas:1", "net0": f"virtio,{network}"}
@@ -38,14 +58,20 @@ def with_neighbours(count):
     return replace(spec, guests=[*spec.guests, *more], backup_jobs={"nightly": job})
 
 
+def with_test_network(spec):
+    other = with_large_disk()
+    return replace(spec, nodes=other.nodes, guests=[*spec.guests, other.guests[-1]])
+
+
 @contextlib.contextmanager
-def counted_reads():
-    """Yield a list that gets the route of each read, of commands and of the daemon."""
+def counted_reads(*, with_daemon=True):
+    """Yield a list that gets the route of each read. The daemon has a thread of its own."""
     client, routes = reading.ProxmoxerApi(), []
     send = client.call
 
     def counted(call):
-        routes.append(call.route)
+        if with_daemon or threading.current_thread() is threading.main_thread():
+            routes.append(call.route)
         return send(call)
 
     client.call = counted
@@ -72,20 +98,43 @@ def reads_guests(routes):
     return routes.count("/version") > 0 and "/cluster/resources" in routes
 
 
-def taken(site, name=""):
-    return daemon_cycle.take(options.settings_of(site.root / "qlop.yaml", None), name)
+def settings_of(site):
+    return options.settings_of(site.root / "qlop.yaml", None)
 
 
-def test_calls_of_a_command_about_one_guest_do_not_grow_with_the_cluster(tmp_path):
+def taken(site, *names):
+    return daemon_cycle.take(settings_of(site), *names)
+
+
+def own_calls(capsys):
+    """Return the calls of each command that makes a plan of its own."""
     counts = {}
+    for command, answer, calls_max in WITH_OWN_PLAN:
+        capsys.readouterr()
+        with counted_reads(with_daemon=False) as routes:
+            main.outcome(command.split())
+        shown = " ".join("".join(capsys.readouterr()).split())
+        assert answer in shown
+        assert len(routes) <= calls_max, (command, routes)
+        counts[command] = len(routes)
+    return counts
+
+
+@pytest.mark.timeout(300)
+def test_calls_of_a_command_about_one_guest_do_not_grow_with_the_cluster(tmp_path, capsys):
+    counts, own_counts = {}, {}
     for neighbours in (2, 35):
         (root := tmp_path / str(neighbours)).mkdir()
-        with adopted(root, spec=with_neighbours(neighbours)) as site:
+        spec = with_test_network(with_neighbours(neighbours))
+        with adopted(root, spec=spec, privileges=["AGENT_COMMANDS"]) as site:
+            site.add("cluster", NETWORK)
             site.sleep_through(900)
             counts[neighbours] = {line: least_calls(site, line) for line in ABOUT_ONE_GUEST}
+            own_counts[neighbours] = own_calls(capsys)
 
     assert counts[35] == pytest.approx(counts[2], abs=2)
     assert max(counts[35].values()) <= CALLS_MAX
+    assert own_counts[35] == own_counts[2]
 
 
 def test_answers_are_those_without_a_daemon(tmp_path):
@@ -160,6 +209,51 @@ def test_named_container_is_read_again(tmp_path):
         guest = taken(site, "wiki").inputs.observed.guests[121]
 
         assert guest.config.value.options["memory"] == "777"
+
+
+@pytest.mark.parametrize(
+    ("names", "is_read"),
+    [
+        pytest.param(["erp-app", "wiki"], True, id="named"),
+        pytest.param([], True, id="command-about-all-guests"),
+        pytest.param(["erp-app"], False, id="another-guest"),
+    ],
+)
+def test_guests_of_a_command_are_read_again(tmp_path, names, is_read):
+    with adopted(tmp_path, "erp-app", "wiki") as site:
+        site.guest("wiki").config["cpuunits"] = "777"
+
+        seen, _ = read_cluster.read(settings_of(site), names=names)
+
+        options_of_wiki = seen.inputs.observed.guests[121].config.value.options
+        assert (options_of_wiki.get("cpuunits") == "777") is is_read
+
+
+def test_each_replica_of_a_named_service_is_read_again(tmp_path):
+    with adopted(tmp_path, "debian-12-cloud", "wiki") as site:
+        site.manifest("web").write_text(WEB)
+        site.push("Add web")
+        site.sleep_through(300)
+        replicas = [site.guest("web-1"), site.guest("web-2")]
+        for replica in replicas:
+            replica.config["cpuunits"] = "777"
+
+        guests = taken(site, "web").inputs.observed.guests
+
+        for replica in replicas:
+            assert guests[replica.vmid].config.value.options["cpuunits"] == "777"
+
+
+def test_guest_that_has_changed_since_the_cycle_is_read_again(tmp_path, monkeypatch):
+    with adopted(tmp_path, "erp-app", "wiki", "test") as site:
+        earlier = taken(site)
+        monkeypatch.setattr(daemon_cycle, "take", lambda *_: earlier)
+        site.in_gui("wiki", "PUT", "/config", tags="late", cpuunits="777")
+        site.wait(15)
+
+        seen, _ = read_cluster.read(settings_of(site), names=["test"])
+
+        assert seen.inputs.observed.guests[121].config.value.options["cpuunits"] == "777"
 
 
 @pytest.mark.parametrize(

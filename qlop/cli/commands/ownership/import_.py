@@ -14,7 +14,7 @@ import typer
 
 from qlop.adapters.pve.reads.limits import WantedReads
 from qlop.adapters.settings.settings import Settings
-from qlop.cli import options, status_line, terminal
+from qlop.cli import daemon_cycle, options, status_line, terminal
 from qlop.cli.ownership import import_changes
 from qlop.cli.terminal import CommandError
 from qlop.cycle.command_rules import adopting
@@ -199,7 +199,7 @@ def _write_new(settings: Settings, tree: SourceTree, choice: Choice, request: _R
     """Write manifests for unmanaged guests, and return the exit code."""
     name = request.name
     out = request.out
-    observed, history, orders = asyncio.run(_read_everything(settings))
+    observed, history, orders = asyncio.run(_read_everything(settings, name))
     if problem := import_selection.incomplete_reason(observed):
         terminal.show_on_stderr(_gap_lines(observed))
         raise CommandError(f"{problem}; nothing was written", "try again when it can be read")
@@ -351,7 +351,7 @@ def manifest_errors(
     return (*errors, *unknown)
 
 
-async def _read_everything(settings: Settings) -> tuple[Observed, History, Orders]:
+async def _read_everything(settings: Settings, name: str) -> tuple[Observed, History, Orders]:
     """Return the cluster with all readable configurations, the history, and the orders.
 
     The journal is read after the cluster, so it knows all actions of qlop that the observation
@@ -364,6 +364,9 @@ async def _read_everything(settings: Settings) -> tuple[Observed, History, Order
         observations = 0
         while True:
             asked_at = clock.now()
+            if name and not observations and (seen := daemon_cycle.take(settings, name)):
+                assert seen.inputs is not None, "the daemon has read the cluster"
+                observer.starts_from = seen.inputs.observed
             for vmid in changed:
                 observer.touch(vmid)
             with status_line.showing(lambda: status_line.reading_text(observer)):
