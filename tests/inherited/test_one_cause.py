@@ -194,12 +194,12 @@ def test_changes_in_pve_are_kept_by_one_command(tmp_path):
             site.in_gui(name, "PUT", "/config", onboot="0")
         site.wait(300)
 
+        assert_no_repeats(site, "plan", "status --all")
         (message,) = site.told("Keep it")
         assert "NAME" not in message
-        shown = re.findall("Keep it: `(.*?)`", needs_you(site))
-        assert shown == ["qlop keep lis", "qlop keep mail"]
-        (keep,) = re.findall("Keep it: `(.*?)`", message)
+        (keep,) = re.findall("Keep it: `(.*?)`", needs_you(site))
         assert keep == "qlop keep lis mail"
+        assert f"`{keep}`" in message
         site.type(keep)
         site.push("Keep the changes")
         site.wait(120)

@@ -103,10 +103,10 @@ def asked_about(planned: Planned) -> str:
 
 
 def needs_own_answer(planned: Planned) -> bool:
-    """Return whether a request loses data, undoes a change in PVE, creates or destroys."""
+    """Return whether a request loses data, creates or destroys."""
     if isinstance(planned.action, Creation | DestroyGuest | AddObject | RemoveObject):
         return True
-    return planned.impact is Impact.DATA_LOSS or undoes_change_by_hand(planned)
+    return planned.impact is Impact.DATA_LOSS
 
 
 def answered_alone(waiting: Iterable[Planned]) -> frozenset[str]:

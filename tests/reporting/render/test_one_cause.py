@@ -111,7 +111,6 @@ def destroy(guest):
     [
         pytest.param(reboot, 1, id="reboot"),
         pytest.param(lambda guest: reboot(guest, Impact.DATA_LOSS), 2, id="loses-data"),
-        pytest.param(lambda guest: replace(reboot(guest), is_by_hand=True), 2, id="undoes"),
         pytest.param(destroy, 2, id="destroys"),
     ],
 )
@@ -127,6 +126,14 @@ def test_all_views_agree_on_the_requests_that_stay_alone(request_of, items, caps
     assert page_parts(status)["approvals"]["total"] == items
     assert plain(plan_lines(plan)).count("because memory is pending") == items
     assert preview_markdown(replace(PREVIEW, plan=plan)).count("\n| app-") == items
+
+
+def test_equal_changes_in_pve_are_one_item_but_each_has_its_buttons_on_the_page():
+    requests = tuple(replace(reboot(guest), is_by_hand=True) for guest in GUESTS[:2])
+    status = replace(GOOD, subjects=GUESTS, awaiting_approval=requests)
+
+    assert "NEEDS YOU (1)" in text_of(status)
+    assert page_parts(status)["approvals"]["total"] == 2
 
 
 def test_guest_that_is_to_be_destroyed_shares_none_of_its_requests():

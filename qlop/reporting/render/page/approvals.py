@@ -78,6 +78,8 @@ def equal_requests(situation: Situation, waiting: Sequence[Planned]) -> list[Sha
     """Return the requests by cause."""
 
     def kind(planned: Planned) -> Hashable:
+        if undoes_change_by_hand(planned):
+            return planned.id  # Its button Keep is for one guest.
         commit = _commit(planned, situation)
         return planned.impact, commit and commit.id, tuple(_changes(planned))
 
