@@ -11,7 +11,7 @@ from qlop.cli import options, terminal
 from qlop.cli.commands.installation import doctor
 from qlop.cli.commands.ownership import import_
 from qlop.cli.doctor import images
-from qlop.cli.ownership import offer_checks
+from qlop.cli.ownership import existing, offer_checks
 from qlop.cli.setup import connect, high_availability, new_settings, service
 from qlop.cli.setup.connection_request import request_of
 from qlop.cli.setup.dialog import Dialog
@@ -115,7 +115,7 @@ def _offer_import(config: Path, cluster: Cluster, dialog: Dialog) -> None:
     question = f"Write manifests for all guests to {root}? The guests stay unchanged."
     if not dialog.confirm(question):
         return
-    name = cluster.name.lower() or import_.DEFAULT_CLUSTER
+    name = cluster.name.lower() or existing.DEFAULT_CLUSTER
     try:
         import_.import_for_setup(config, root, name)
     except CommandError as error:

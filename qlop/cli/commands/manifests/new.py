@@ -156,13 +156,13 @@ def _check_usage(name: str, wishes: Wishes, *, dry_run: bool) -> None:
 
 
 def _manifests(root: Path, wishes: Wishes) -> tuple[SourceTree, Loaded]:
-    from qlop.cli.commands.ownership import import_
+    from qlop.cli.ownership import existing
     from qlop.manifest.load import load
     from qlop.reporting.render.finding import findings_lines
 
-    tree = import_.existing_manifests(root)
+    tree = existing.existing_manifests(root)
     loaded = load(tree)
-    if errors := import_.manifest_errors(tree, wishes.profile or (), loaded):
+    if errors := existing.manifest_errors(tree, wishes.profile or (), loaded):
         terminal.show_on_stderr(findings_lines(errors))
         raise CommandError("Nothing was written. Correct these errors first.")
     return tree, loaded
@@ -170,13 +170,14 @@ def _manifests(root: Path, wishes: Wishes) -> tuple[SourceTree, Loaded]:
 
 def _cluster_file(loaded: Loaded, offer: Offer, *, may_write: bool) -> dict[str, str]:
     """Return a file with the Cluster document, if the manifests have none."""
-    from qlop.cli.commands.ownership.import_ import DEFAULT_CLUSTER
-    from qlop.cycle.controller.importing.import_files import CLUSTER_FILE
+    from qlop.cli.ownership.existing import DEFAULT_CLUSTER
     from qlop.manifest.export import write_manifests
     from qlop.model.ids import ClusterName
 
     if write_manifests.cluster_name(loaded):
         return {}
+    from qlop.cycle.controller.importing.import_files import CLUSTER_FILE  # It loads the planner.
+
     name = ClusterName(offer.name.lower() or DEFAULT_CLUSTER)
     text = write_manifests.cluster_text(name, offer.observed, may_write=may_write)
     return {CLUSTER_FILE: text}

@@ -15,7 +15,7 @@ import typer
 from qlop.adapters.pve.reads.limits import WantedReads
 from qlop.adapters.settings.settings import Settings
 from qlop.cli import daemon_cycle, options, status_line, terminal
-from qlop.cli.ownership import import_changes
+from qlop.cli.ownership import existing, import_changes
 from qlop.cli.terminal import CommandError
 from qlop.cycle.command_rules import adopting
 from qlop.cycle.controller.importing import import_files, import_selection
@@ -26,13 +26,12 @@ from qlop.cycle.observer.observer import Observer
 from qlop.daemon.wiring import reading
 from qlop.features.discovery.run.listed import loaded_from
 from qlop.manifest.export import write_manifests
-from qlop.manifest.load import Loaded, load
+from qlop.manifest.load import load
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.history.folds.fold import fold
 from qlop.model.history.observation_lag import as_of_observation
 from qlop.model.history.records import History
 from qlop.model.ids import ClusterName, NodeName, PoolId, VmId
-from qlop.model.messages.finding import Finding, Severity
 from qlop.model.messages.remedy import Remedy, command
 from qlop.model.messages.text import first_names
 from qlop.model.observed.listed_checks import guests_of
@@ -45,14 +44,11 @@ from qlop.model.units import counted
 from qlop.model.value_class import value_class
 from qlop.reporting.render.finding import findings_lines
 from qlop.reporting.render.preview import adoption_document, adoption_lines
-from qlop.sources import tree_process
 
 OBSERVATIONS_MAX = 3
 """Later observations contain lost answers, and the results of actions that ended meanwhile."""
 READS_MAX = 60
 """One observation reads configurations for 15 seconds at most. 60 of them read 10,000 guests."""
-NO_CLUSTER = "no-cluster"
-DEFAULT_CLUSTER = "pve"
 
 Name = Annotated[
     str | None, typer.Argument(metavar="NAME", help="An unmanaged guest that needs a manifest.")
@@ -124,7 +120,7 @@ def import_guests(
     notes: options.Notes = False,
     checkout: Checkout = None,
     dry_run: DryRun = False,
-    cluster: ClusterOption = DEFAULT_CLUSTER,
+    cluster: ClusterOption = existing.DEFAULT_CLUSTER,
     config: options.Config = None,
     overrides: options.Overrides = None,
     as_json: options.Json = False,
@@ -152,7 +148,7 @@ def import_guests(
         _refuse_managed(settings, name)
     if name and out is None:
         root = import_changes.own_directory(settings, checkout, known_cluster)
-        tree = _checked(existing_manifests(root), profile or ())
+        tree = _checked(existing.existing_manifests(root), profile or ())
         out = root / import_files.usual_folder(tree)
     request = _Request(
         name=name or "",
@@ -269,16 +265,16 @@ def _check_usage(name: str | None, *, has_choice: bool, is_for_one: bool) -> Non
 
 def _manifests_in_force(settings: Settings) -> SourceTree:
     if settings.git is None:
-        return existing_manifests(settings.desired_state)
+        return existing.existing_manifests(settings.desired_state)
     from qlop.daemon.wiring import manifest_sources
 
-    return _or_empty(
+    return existing.or_empty(
         asyncio.run(manifest_sources.fetched_manifests(settings.git, settings.git.ref))
     )
 
 
 def _checked(tree: SourceTree, profiles: Iterable[str]) -> SourceTree:
-    if errors := manifest_errors(tree, profiles):
+    if errors := existing.manifest_errors(tree, profiles):
         terminal.show_on_stderr(findings_lines(errors))
         raise CommandError(
             "the existing manifests have errors; correct them first", "qlop validate"
@@ -310,45 +306,6 @@ def _vmid_of(name: str, observed: Observed) -> VmId:
         listed = ", ".join(map(str, found))
         raise CommandError(f"{name} fits the guests {listed}", "write the VMID instead")
     return found[0]
-
-
-def existing_manifests(root: Path) -> SourceTree:
-    """Return the manifests in ``root``. A missing or empty directory is not an error here."""
-    return _or_empty(tree_process.load(root))
-
-
-def _or_empty(tree: SourceTree) -> SourceTree:
-    is_empty = {finding.code for finding in tree.findings} & {
-        "manifests-missing",
-        "manifests-none",
-    }
-    return SourceTree(root=tree.root, files=()) if is_empty else tree
-
-
-def manifest_errors(
-    tree: SourceTree, profiles: Iterable[str], before: Loaded | None = None
-) -> tuple[Finding, ...]:
-    """Return the errors in ``tree``, and an error for each profile that does not exist.
-
-    The ``Cluster`` document may be missing: the import writes it.
-    """
-    loaded = load(tree, before)
-    known = write_manifests.profile_names(loaded)
-    unknown = [
-        Finding.error(
-            "unknown-profile",
-            f"there is no Profile {name}",
-            hint=f"known profiles: {', '.join(known) or 'none'}",
-        )
-        for name in profiles
-        if name not in known
-    ]
-    errors = [
-        finding
-        for finding in loaded.findings
-        if finding.severity is Severity.ERROR and finding.code != NO_CLUSTER
-    ]
-    return (*errors, *unknown)
 
 
 async def _read_everything(settings: Settings, name: str) -> tuple[Observed, History, Orders]:
@@ -416,9 +373,9 @@ def write_files(out: Path, texts: Mapping[Path, str], *, force: bool) -> None:
     if link := next((out / path for path in texts if (out / path).is_symlink()), None):
         remedy = "remove it, or use another directory with --out"
         raise CommandError(f"{link} is a symlink; nothing was written", remedy)
-    existing = [path for path in texts if (out / path).exists()]
-    if existing and not force:
-        listed = ", ".join(map(str, existing[:5])) + (" and more" if len(existing) > 5 else "")
+    taken = [path for path in texts if (out / path).exists()]
+    if taken and not force:
+        listed = ", ".join(map(str, taken[:5])) + (" and more" if len(taken) > 5 else "")
         raise CommandError(
             f"{out} already has {listed}; nothing was written",
             "use --force, or another directory with --out",

@@ -36,7 +36,8 @@ def vmids_of(inputs: PlanInput, plan: Plan, names: Sequence[str]) -> set[VmId]:
     """Return the guests to read again before ``chosen``. A large cluster has too many for all."""
     guests = [*inputs.desired.guests.values()]
     if names or len(guests) > READ_AGAIN_MAX:
-        meant = {resolved(inputs, plan, one).name for one in names} or {*chosen(inputs, plan, ())}
+        meant = {resolved(inputs, plan, typed).name for typed in names}
+        meant = meant or {*chosen(inputs, plan, ())}
         services = {one.service for one in guests if {one.name, one.service} & meant}
         guests = [one for one in guests if one.service in services]
     verdicts = (plan.verdicts.get(one.name) for one in guests)

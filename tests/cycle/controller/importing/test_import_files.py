@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from qlop.cli.commands.ownership import import_
+from qlop.cli.ownership import existing
 from qlop.cli.terminal import CommandError
 from qlop.cycle.controller.importing import import_files
 from qlop.cycle.controller.importing.import_files import Grouping, Import
@@ -128,13 +129,13 @@ def test_existing_file_is_overwritten_only_with_force(tmp_path: Path) -> None:
 def test_invalid_manifests_and_unknown_profiles_are_refused() -> None:
     broken = trees.tree(trees.CLUSTER, trees.service("type: vm\n"))
 
-    assert import_.manifest_errors(NOTHING, ()) == ()
-    assert import_.manifest_errors(broken, ())
-    (unknown,) = import_.manifest_errors(trees.tree(trees.CLUSTER), ["linux"])
+    assert existing.manifest_errors(NOTHING, ()) == ()
+    assert existing.manifest_errors(broken, ())
+    (unknown,) = existing.manifest_errors(trees.tree(trees.CLUSTER), ["linux"])
     assert unknown.message == "there is no Profile linux"
 
 
 def test_missing_or_empty_directory_has_no_manifests(tmp_path: Path) -> None:
-    assert import_.existing_manifests(tmp_path / "absent").files == ()
-    assert import_.existing_manifests(tmp_path).files == ()
-    assert import_.existing_manifests(tmp_path).findings == ()
+    assert existing.existing_manifests(tmp_path / "absent").files == ()
+    assert existing.existing_manifests(tmp_path).files == ()
+    assert existing.existing_manifests(tmp_path).findings == ()
