@@ -13,7 +13,7 @@ from pathlib import Path
 
 from bench import worlds
 from bench.serve import STARTUP_S, Served
-from qlop.cli import daemon_client
+from qlop.cli.client import daemon_client
 
 TIMEOUT_S = 300.0
 

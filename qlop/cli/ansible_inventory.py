@@ -6,9 +6,11 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli import daemon_client, options, terminal
-from qlop.cli.daemon_client import Daemon, DaemonReply
-from qlop.cli.read_table import table_in
+from qlop.cli import options
+from qlop.cli.client import daemon_client
+from qlop.cli.client.daemon_client import Daemon, DaemonReply
+from qlop.cli.own_reads.read_table import table_in
+from qlop.cli.printing import terminal
 from qlop.reporting.render.status.guest_inventory import inventory
 from qlop.reporting.render.status.guest_rows import GuestRow, GuestTable
 
@@ -36,7 +38,7 @@ def read(
 
 
 def _read_cluster(config: Path | None, overrides: list[str] | None) -> DaemonReply:
-    from qlop.cli import read_guests, without_daemon
+    from qlop.cli.own_reads import read_guests, without_daemon
     from qlop.daemon.web import guests_query
 
     settings = options.settings_of(config, overrides)

@@ -8,10 +8,12 @@ from zoneinfo import ZoneInfo
 
 import typer
 
-from qlop.cli import daemon_client, options, terminal
-from qlop.cli.daemon_client import DaemonReply
-from qlop.cli.site_zone import SITE_ZONE
-from qlop.cli.terminal import CommandError
+from qlop.cli import options
+from qlop.cli.client import daemon_client
+from qlop.cli.client.daemon_client import DaemonReply
+from qlop.cli.printing import terminal
+from qlop.cli.printing.site_zone import SITE_ZONE
+from qlop.cli.printing.terminal import CommandError
 from qlop.model.times import local_time
 
 # Find the guests that the arguments of commands name. ``model/status/guest_names.py`` has the rules.
@@ -94,7 +96,7 @@ def if_possible(text: str, config: Path | None, overrides: list[str] | None) -> 
     """
     if (name := by_daemon(options.socket_of(config, overrides), text)) is not None:
         return name
-    from qlop.cli import read_cluster
+    from qlop.cli.own_reads import read_cluster
     from qlop.cli.settings.settings_file import SettingsError
     from qlop.ports import PortError
 

@@ -5,8 +5,9 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from qlop.cli import options, terminal
-from qlop.cli.terminal import CommandError
+from qlop.cli import options
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.model.text.line import line
 
 if TYPE_CHECKING:  # The rows are slow to import, and most calls have no --tag.
@@ -61,7 +62,7 @@ def managed_guests(
 
 
 def _choose(tags: Sequence[str], given: OrderOptions, *, with_health: bool = False) -> TagChoice:
-    from qlop.cli.read_table import read_table
+    from qlop.cli.own_reads.read_table import read_table
     from qlop.cycle.command_rules import tag_choice
 
     table = read_table(given.config, given.overrides, with_figures=False, with_health=with_health)

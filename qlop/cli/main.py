@@ -10,15 +10,16 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli import options, terminal
-from qlop.cli.find_zone import with_site_zone
-from qlop.cli.guest_bugs import GuestBugs
+from qlop.cli import options
+from qlop.cli.client.find_zone import with_site_zone
 from qlop.cli.help import overview, usual_words
 from qlop.cli.help.command_table import COMMANDS, GROUPS, RECOVERY
 from qlop.cli.help.command_text import PlainCommand, PlainGroup
+from qlop.cli.own_reads.guest_bugs import GuestBugs
+from qlop.cli.printing import terminal
+from qlop.cli.printing.site_zone import SITE_ZONE
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.recovery.unread import with_failed_reads
-from qlop.cli.site_zone import SITE_ZONE
-from qlop.cli.terminal import CommandError
 from qlop.model import bugs
 from qlop.model.messages.text import first_names, misspelled
 from qlop.version import full_version

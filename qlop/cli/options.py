@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from qlop.adapters.system import paths
-from qlop.cli import terminal
+from qlop.cli.printing import terminal
 from qlop.cli.settings import setting_text
 
 if TYPE_CHECKING:

@@ -17,8 +17,10 @@ import typer
 from qlop.adapters.journal import order_json
 from qlop.adapters.journal.orderbook import SqliteOrderBook
 from qlop.adapters.system import paths
-from qlop.cli import arguments, daemon_client, options, terminal
-from qlop.cli.daemon_client import DaemonReply, Refusal
+from qlop.cli import arguments, options
+from qlop.cli.client import daemon_client
+from qlop.cli.client.daemon_client import DaemonReply, Refusal
+from qlop.cli.printing import terminal
 from qlop.cycle.command_rules.waiting import Request, WaitingFuse, fuses_in, requests_in
 from qlop.daemon.web import local_socket
 from qlop.model import units
@@ -207,7 +209,7 @@ def listed_orders(given: OrderOptions) -> Sequence[Order]:
     answer = daemon_client.ask(daemon, "orders")
     if answer is not None:
         return _orders_in(answer, daemon)
-    from qlop.cli.own_bugs import OwnBugs
+    from qlop.cli.own_reads.own_bugs import OwnBugs
     from qlop.daemon.web import bug_query
 
     file = options.orders_of(given.config, given.overrides)
@@ -345,7 +347,7 @@ def _with_guests(orders: tuple[Order, ...], given: OrderOptions) -> tuple[Order,
 
 def view_if_possible(given: OrderOptions) -> View | None:
     """Return the cluster as a daemon would see it, None if it can't be read."""
-    from qlop.cli import read_guests, without_daemon
+    from qlop.cli.own_reads import read_guests, without_daemon
     from qlop.cli.settings.settings_file import SettingsError
 
     try:
@@ -357,7 +359,7 @@ def view_if_possible(given: OrderOptions) -> View | None:
 
 
 def _check_without_daemon(orders: Sequence[Order], given: OrderOptions) -> None:
-    from qlop.cli import read_cluster
+    from qlop.cli.own_reads import read_cluster
     from qlop.cycle.command_rules import order_check
 
     result, _ = read_cluster.read(options.settings_of(given.config, given.overrides))
@@ -499,7 +501,7 @@ def _foresight_of_daemon(daemon: Path, orders: Sequence[Order]) -> Mapping[str, 
 
 def state_of_cluster(given: OrderOptions) -> State:
     """Return the state without the daemon."""
-    from qlop.cli import read_cluster
+    from qlop.cli.own_reads import read_cluster
     from qlop.cycle.controller.prediction import foresight
     from qlop.reporting.render.foresight import foresight_document
     from qlop.reporting.render.status.status import status_document

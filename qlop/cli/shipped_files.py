@@ -3,7 +3,7 @@
 from pathlib import Path
 
 import qlop
-from qlop.cli.terminal import CommandError
+from qlop.cli.printing.terminal import CommandError
 
 
 def shipped_file(name: str) -> Path:

@@ -4,7 +4,7 @@ import os
 from importlib.util import find_spec
 from typing import TYPE_CHECKING
 
-from qlop.cli.terminal import CommandError
+from qlop.cli.printing.terminal import CommandError
 
 if TYPE_CHECKING:
     from pvesim.serve.connection import Connection

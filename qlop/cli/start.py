@@ -43,7 +43,7 @@ def _run(arguments: list[str]) -> None:
     if (code := overview.answer(arguments)) is not None:
         sys.exit(code)
     if arguments and arguments[0] in _ONLY_READ:
-        from qlop.cli import thin_client
+        from qlop.cli.client import thin_client
         from qlop.cli.settings.setting_text import REMOTE_VARIABLES
 
         is_local = os.environ.keys().isdisjoint(REMOTE_VARIABLES)

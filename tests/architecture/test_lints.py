@@ -140,10 +140,10 @@ def test_terminal_decides_only_about_questions_and_the_look():
         "cli/commands/state/status.py",
         "cli/demo/demo_view.py",
         "cli/help/command_text.py",
-        "cli/output.py",
-        "cli/progress.py",
-        "cli/status_line.py",
-        "cli/terminal.py",
+        "cli/printing/output.py",
+        "cli/printing/progress.py",
+        "cli/printing/status_line.py",
+        "cli/printing/terminal.py",
         "reporting/telemetry/log.py",
         "reporting/tty.py",
     }
@@ -159,7 +159,7 @@ def test_terminal_decides_only_about_questions_and_the_look():
         "cli/ownership/find_checks.py",
         "cli/ownership/offer_checks.py",
         "cli/setup/dialog.py",
-        "cli/terminal.py",
+        "cli/printing/terminal.py",
     }
     rule = "give people and scripts the same result. If this only {}, add the file to this test"
 
@@ -273,7 +273,7 @@ def test_commands_have_no_parser_for_times_of_their_own():
 
 def test_texts_have_one_word_for_a_guest_that_matches():
     allowed = {
-        "cli/terminal.py": "a line that scripts read",
+        "cli/printing/terminal.py": "a line that scripts read",
         "cli/commands/state/handbook.py": "it is about a file",
     }
 

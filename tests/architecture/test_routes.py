@@ -40,7 +40,7 @@ def test_no_command_renders_what_a_route_renders():
             of_routes |= renderers(source)
 
     both = {one.rpartition(".")[2] for one in of_commands & of_routes}
-    assert both == {*SHARED}, "call the route with cli/without_daemon.py"
+    assert both == {*SHARED}, "call the route with cli/own_reads/without_daemon.py"
 
 
 @pytest.mark.parametrize(

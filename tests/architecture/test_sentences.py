@@ -80,7 +80,7 @@ ONLY_SHOWN = {
 }
 """These only shorten what people read, for example to avoid a repetition. Add no more."""
 PARSERS = {
-    "cli/site_zone.py",
+    "cli/printing/site_zone.py",
     "model/messages/labels.py",
     "model/messages/shared_cause.py",
     "model/messages/text.py",

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from qlop.cli.commands.ownership.import_ import write_files
-from qlop.cli.terminal import CommandError
+from qlop.cli.printing.terminal import CommandError
 
 
 @pytest.mark.parametrize("target", ["other.yaml", "missing.yaml"])

@@ -10,9 +10,9 @@ from pathlib import Path, PurePosixPath
 
 import pytest
 
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.recovery.single_files import local_copy
 from qlop.cli.recovery.single_files.saved_tree import IncompleteError
-from qlop.cli.terminal import CommandError
 
 END = bytes(1024)
 

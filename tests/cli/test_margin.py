@@ -6,7 +6,7 @@ import termios
 
 import pytest
 
-from qlop.cli import terminal
+from qlop.cli.printing import terminal
 from qlop.model.cluster import privileges
 from qlop.model.text.wrap import fitted
 from qlop.reporting.render import pveum

@@ -4,8 +4,9 @@ import pytest
 from typer.main import get_command
 
 from qlop.adapters.system import paths
-from qlop.cli import main, thin_client
-from tests.cli.test_daemon_client import with_daemon
+from qlop.cli import main
+from qlop.cli.client import thin_client
+from tests.cli.client.test_daemon_client import with_daemon
 
 
 @pytest.fixture(autouse=True)

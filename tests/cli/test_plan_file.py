@@ -8,7 +8,7 @@ import pytest
 
 from qlop.cli.applying import plan_file
 from qlop.cli.applying.plan_file import PlanFilter, SavedPlan
-from qlop.cli.terminal import CommandError
+from qlop.cli.printing.terminal import CommandError
 from qlop.model.action.action import CreateSnapshot, DeleteSnapshot, WriteFile
 from qlop.model.features.files import DesiredFile
 from qlop.model.guest.guest import GuestKind

@@ -5,8 +5,8 @@ from dataclasses import replace
 import pytest
 
 from qlop.cli import order_options
+from qlop.cli.client.daemon_poll import DaemonPoll
 from qlop.cli.commands.features.healing import restart
-from qlop.cli.daemon_poll import DaemonPoll
 from qlop.cli.options import CONVERGED, HELD
 from qlop.cli.order_options import OrderOptions, State
 from qlop.cli.recovery import follow_order

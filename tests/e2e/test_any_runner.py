@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from qlop.cli import remote_daemon
+from qlop.cli.client import remote_daemon
 from qlop.cli.setup import self_signed
 from qlop.daemon.web import queries
 from qlop.daemon.wiring import features

@@ -31,7 +31,8 @@ from pvesim.cluster import Cluster
 from pvesim.messages import SimRequest
 from qlop.adapters.pve.http.endpoints import Endpoints
 from qlop.adapters.secrets import rotation
-from qlop.cli import main, options, output
+from qlop.cli import main, options
+from qlop.cli.printing import output
 from qlop.cycle.controller.keep import process
 from qlop.cycle.controller.manifests import cached
 from qlop.cycle.controller.manifests.reader_process import ManifestProcess

@@ -8,7 +8,9 @@ from dataclasses import replace
 import pytest
 
 from pvesim.cluster_spec import GuestSpec
-from qlop.cli import daemon_cycle, main, options, read_cluster
+from qlop.cli import main, options
+from qlop.cli.client import daemon_cycle
+from qlop.cli.own_reads import read_cluster
 from qlop.daemon.wiring import reading
 from tests.inherited.site import adopted, part
 from tests.inherited.test_large_disks import NETWORK, with_large_disk

@@ -5,7 +5,8 @@ import re
 
 import pytest
 
-from qlop.cli import daemon_client, main, options, thin_client
+from qlop.cli import main, options
+from qlop.cli.client import daemon_client, thin_client
 from qlop.cli.doctor import machine
 from qlop.cycle.controller import features, order_watch
 from qlop.cycle.planner import planner

@@ -7,7 +7,8 @@ import pytest
 import yaml
 
 from pvesim import cluster_spec
-from qlop.cli import daemon_client, options
+from qlop.cli import options
+from qlop.cli.client import daemon_client
 from qlop.model.cluster.privileges import READ_ONLY
 from tests.guides import blocks
 from tests.inherited.site import InheritedSite, adopted, set_up, watched

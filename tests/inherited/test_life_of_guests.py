@@ -6,7 +6,8 @@ import pytest
 
 from pvesim.accidents import colleague
 from pvesim.accidents.colleague import Step
-from qlop.cli import daemon_client, options
+from qlop.cli import options
+from qlop.cli.client import daemon_client
 from qlop.model.desired.offer import OUTDATED
 from qlop.model.orders.orders import Claim
 from qlop.reporting.render.page import answers, guest_buttons, guests, overview

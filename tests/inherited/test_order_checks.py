@@ -7,7 +7,8 @@ from datetime import timedelta
 import pytest
 
 from qlop.adapters.journal import order_json
-from qlop.cli import daemon_client, main, options
+from qlop.cli import main, options
+from qlop.cli.client import daemon_client
 from qlop.daemon.web import page_orders
 from qlop.model.action.action_id import approval_key
 from qlop.model.orders.orders import (

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from qlop.cli import daemon_poll
+from qlop.cli.client import daemon_poll
 from qlop.cycle.controller.manifests.active import ActiveManifests
 from qlop.cycle.controller.manifests.reader_process import ManifestProcess
 from tests.inherited.daemon_restart import has_task, meanwhile, restart

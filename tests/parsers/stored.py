@@ -8,7 +8,7 @@ from pydantic import TypeAdapter
 
 from qlop.cli.applying import plan_file
 from qlop.cli.commands.moving_in import records
-from qlop.cli.terminal import CommandError
+from qlop.cli.printing.terminal import CommandError
 from qlop.features.dumps.run.failure import DumpError
 from qlop.features.dumps.run.postgresql import server as postgresql
 from qlop.guest_programs import report, waf

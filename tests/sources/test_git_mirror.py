@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from qlop.adapters.settings.git import GitSettings
-from qlop.cli import daemon_plan
+from qlop.cli.client import daemon_plan
 from qlop.sources import git_copy, git_tree
 from qlop.sources.git_command import GitError
 from qlop.sources.git_mirror import Fetched, GitMirror

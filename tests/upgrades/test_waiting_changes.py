@@ -17,7 +17,7 @@ from pathlib import Path
 
 import pytest
 
-from qlop.cli import read_cluster
+from qlop.cli.own_reads import read_cluster
 from qlop.cli.settings import settings_file
 from tests.e2e.served import Site
 from tests.sandbox.startup.sandbox_patches import OFFSET

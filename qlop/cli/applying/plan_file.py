@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from qlop.adapters.system import atomic_file
-from qlop.cli.terminal import CommandError
+from qlop.cli.printing.terminal import CommandError
 from qlop.cycle.controller.prediction.agreed_actions import (
     AgreedAction,
     agreed_action,

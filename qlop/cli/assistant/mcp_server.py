@@ -9,9 +9,9 @@ from mcp.server.mcpserver.exceptions import ToolError
 from mcp.types import ToolAnnotations
 
 from qlop.adapters.system import http_client
-from qlop.cli import daemon_access
-from qlop.cli.daemon_client import TIMEOUT_S
-from qlop.cli.terminal import CommandError
+from qlop.cli.client import daemon_access
+from qlop.cli.client.daemon_client import TIMEOUT_S
+from qlop.cli.printing.terminal import CommandError
 from qlop.model.value_class import value_class
 from qlop.version import full_version
 

@@ -11,8 +11,8 @@ from pathlib import Path
 import yaml
 
 from qlop.cli.demo import demo_signals
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.shipped_files import shipped_file
-from qlop.cli.terminal import CommandError
 from qlop.model.value_class import value_class
 
 _PROGRAMS = {

@@ -23,11 +23,13 @@ from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
 from qlop.adapters.journal import order_json
 from qlop.adapters.settings.values import DEFAULT_LISTEN_PORT, Address
 from qlop.adapters.system import paths, workers
-from qlop.cli import daemon_client, order_options, simulator, terminal
+from qlop.cli import order_options, simulator
+from qlop.cli.client import daemon_client
 from qlop.cli.demo import demo_cluster, demo_monitoring, demo_network, demo_signals
 from qlop.cli.demo.demo_monitoring import Changes, Monitoring
 from qlop.cli.demo.demo_story import REASON
-from qlop.cli.terminal import CommandError
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.cycle.controller.manifests import reader_process
 from qlop.model.cluster.privileges import LEASE_FREE, LEASE_MAP, LEASE_MAPPING
 from qlop.model.ids import VmId

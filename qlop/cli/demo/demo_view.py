@@ -11,9 +11,9 @@ from rich.live import Live
 from rich.panel import Panel
 from rich.text import Text
 
-from qlop.cli import terminal
-from qlop.cli.daemon_client import DaemonReply
+from qlop.cli.client.daemon_client import DaemonReply
 from qlop.cli.demo.demo_setup import DemoSetup
+from qlop.cli.printing import terminal
 from qlop.model.guest.build_mark import is_temporary
 from qlop.model.guest.purpose import copy_in
 from qlop.model.text.json_value import Document, Plain, documents_in

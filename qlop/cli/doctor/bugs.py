@@ -6,8 +6,8 @@ from datetime import UTC, datetime
 
 from qlop.adapters.journal.orderbook import SqliteOrderBook
 from qlop.adapters.settings.settings import Settings
-from qlop.cli import daemon_client
-from qlop.cli.daemon_client import DaemonReply
+from qlop.cli.client import daemon_client
+from qlop.cli.client.daemon_client import DaemonReply
 from qlop.daemon.web import bug_query
 from qlop.model.bugs import Bug
 from qlop.model.desired.commit import Commit

@@ -6,7 +6,6 @@ from collections.abc import Awaitable, Callable, Iterable, Sequence
 
 from qlop.adapters.pve.http.client import ProxmoxerApi
 from qlop.adapters.settings.settings import Settings
-from qlop.cli import read_cluster
 from qlop.cli.doctor import (
     backups,
     bugs,
@@ -28,7 +27,8 @@ from qlop.cli.doctor import (
     token,
 )
 from qlop.cli.doctor.connection import Connection
-from qlop.cli.own_bugs import OwnBugs
+from qlop.cli.own_reads import read_cluster
+from qlop.cli.own_reads.own_bugs import OwnBugs
 from qlop.cycle.controller.lease import lease_setup
 from qlop.cycle.controller.manifests.active import ActiveManifests
 from qlop.daemon.wiring import manifest_sources

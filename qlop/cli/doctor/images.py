@@ -49,7 +49,7 @@ async def problems(
     Without ``features``, return what they lack for any image.
     """
     if observed is None:
-        from qlop.cli import read_cluster
+        from qlop.cli.own_reads import read_cluster
 
         observed = await read_cluster.read_site(settings, None)
     with contextlib.closing(ProxmoxerApi(settings.api)) as api:

@@ -14,8 +14,8 @@ from qlop.adapters.secrets.store import SecretStore
 from qlop.adapters.settings.connections import SshSettings
 from qlop.adapters.settings.settings import SecretSettings, Settings
 from qlop.adapters.system import age, disk
-from qlop.cli import daemon_client
-from qlop.cli.daemon_client import DaemonReply, Refusal
+from qlop.cli.client import daemon_client
+from qlop.cli.client.daemon_client import DaemonReply, Refusal
 from qlop.cycle.controller.early_warnings import own_disk
 from qlop.model.desired.state import Desired
 from qlop.model.messages.check_result import CheckResult, failure, passed, skipped, warning

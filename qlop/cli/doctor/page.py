@@ -1,7 +1,7 @@
 """Check the port and the certificate with which people reach the page."""
 
 from qlop.adapters.settings.settings import Settings
-from qlop.cli import find_page
+from qlop.cli.client import find_page
 from qlop.daemon.web.page_address import PageAddress
 from qlop.model.messages.check_result import CheckResult, failure, passed, warning
 from qlop.model.times.local_time import utc_text

@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 from pathlib import Path
 
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.setup import files
-from qlop.cli.terminal import CommandError
 from qlop.reporting.render.handbook import dependencies, monthly, period
 from qlop.reporting.render.handbook.book import MARK, OLD_MARK
 

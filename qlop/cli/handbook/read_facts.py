@@ -15,10 +15,10 @@ from qlop.adapters.pve.parsers.parse import parse_accounts
 from qlop.adapters.pve.reads import api_reads
 from qlop.adapters.settings.reporting import WebSettings
 from qlop.adapters.settings.settings import Settings
-from qlop.cli import daemon_client, daemon_cycle
-from qlop.cli.daemon_client import DaemonReply, Refusal
+from qlop.cli.client import daemon_client, daemon_cycle
+from qlop.cli.client.daemon_client import DaemonReply, Refusal
 from qlop.cli.handbook import read_month
-from qlop.cli.terminal import CommandError
+from qlop.cli.printing.terminal import CommandError
 from qlop.cycle.command_rules import handbook
 from qlop.daemon.web.authorization import Right
 from qlop.daemon.web.tokens import Tokens
@@ -76,7 +76,7 @@ def _read_cluster(settings: Settings) -> CycleResult:
     if seen is not None and (inputs := handbook.with_judged_backups(seen)):
         status = asyncio.run(_with_snapshots(settings, seen.status))
         return replace(seen, inputs=inputs, status=status)
-    from qlop.cli import read_guests
+    from qlop.cli.own_reads import read_guests
 
     return read_guests.read(
         settings,

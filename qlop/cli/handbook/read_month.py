@@ -7,7 +7,7 @@ from zoneinfo import ZoneInfo
 from qlop.adapters.settings.settings import Settings
 from qlop.adapters.state import table
 from qlop.adapters.state.store import StateFile, StateStore
-from qlop.cli.terminal import CommandError
+from qlop.cli.printing.terminal import CommandError
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Known, Unknown
 from qlop.model.status.service_uptime import ServiceUptime, uptime_name

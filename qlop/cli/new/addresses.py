@@ -7,7 +7,7 @@ from ipaddress import IPv4Address, IPv4Interface
 from itertools import chain
 
 from qlop.cli.new.read_offer import Offer
-from qlop.cli.terminal import CommandError
+from qlop.cli.printing.terminal import CommandError
 from qlop.model.desired.contact_address import addresses_of
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.desired.state import Desired

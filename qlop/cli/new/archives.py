@@ -9,7 +9,7 @@ from qlop.adapters.pve.parsers import parse_site
 from qlop.adapters.pve.reads import api_reads
 from qlop.adapters.pve.reads.node_offers import TIMEOUT_S
 from qlop.adapters.settings.settings import Settings
-from qlop.cli import terminal
+from qlop.cli.printing import terminal
 from qlop.model.desired.state import ArchiveSource, DesiredGuest
 from qlop.model.guest.source_file import Content
 from qlop.model.observed.state import Observed

@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 from dataclasses import replace
 
-from qlop.cli import terminal
-from qlop.cli.terminal import CommandError
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.cycle.planner import live_check
 from qlop.manifest.export.write_manifests import entries_of
 from qlop.manifest.load import Loaded

@@ -2,12 +2,12 @@
 
 from collections.abc import Iterator, Mapping
 
-from qlop.cli import terminal
 from qlop.cli.new import network, next_steps
 from qlop.cli.new.draft import Draft, Spec, mapping, mappings
 from qlop.cli.new.original import Original
 from qlop.cli.new.wishes import NONE, Wishes
-from qlop.cli.terminal import CommandError
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.manifest.yaml.positions import Yaml
 from qlop.model.text.duration import age_text
 from qlop.model.times.local_time import utc_text

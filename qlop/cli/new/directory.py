@@ -5,8 +5,8 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from qlop.adapters.settings.settings import Settings
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.setup import files
-from qlop.cli.terminal import CommandError
 
 SERVICES = "services"
 

@@ -9,13 +9,13 @@ from pathlib import Path
 
 import typer
 
-from qlop.cli import terminal
 from qlop.cli.new import network
 from qlop.cli.new.addresses import Addresses
 from qlop.cli.new.storages import Storages
 from qlop.cli.new.wishes import DEFAULT_IMAGE, NONE, Wishes
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.setup.dialog import Dialog
-from qlop.cli.terminal import CommandError
 from qlop.manifest.checks.ssh_keys import is_whole
 from qlop.manifest.inherit.resolve import Resolver
 from qlop.manifest.schema import suggestions

@@ -8,11 +8,11 @@ from ipaddress import IPv4Address, IPv4Interface
 
 import typer
 
-from qlop.cli import terminal
 from qlop.cli.new.addresses import Addresses, segment_of
 from qlop.cli.new.wishes import Wishes
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.setup.dialog import Dialog
-from qlop.cli.terminal import CommandError
 from qlop.manifest.yaml.positions import Yaml
 from qlop.model.messages.text import first_names
 from qlop.model.observed.state import Observed

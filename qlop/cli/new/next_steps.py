@@ -6,8 +6,10 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from qlop.adapters.settings.settings import Settings
-from qlop.cli import daemon_client, options, terminal
+from qlop.cli import options
+from qlop.cli.client import daemon_client
 from qlop.cli.doctor import images
+from qlop.cli.printing import terminal
 from qlop.model.cluster.privileges import Feature
 from qlop.model.desired.state import CloneSource, Desired, DesiredGuest, FileSource
 from qlop.model.guest.guest import GuestKind

@@ -6,7 +6,7 @@ from datetime import timedelta
 from qlop.adapters.settings.settings import Settings
 from qlop.cli import arguments
 from qlop.cli.order_options import OrderOptions
-from qlop.cli.terminal import CommandError
+from qlop.cli.printing.terminal import CommandError
 from qlop.manifest.export.spec import export_spec
 from qlop.manifest.export.write_manifests import shorten
 from qlop.manifest.yaml.positions import Yaml

@@ -9,8 +9,9 @@ from qlop.adapters.pve.http.client import ProxmoxerApi
 from qlop.adapters.pve.parsers import parse_members, parse_site
 from qlop.adapters.pve.reads import api_reads
 from qlop.adapters.settings.settings import Settings
-from qlop.cli import daemon_cycle, own_answers
-from qlop.cli.terminal import CommandError
+from qlop.cli.client import daemon_cycle
+from qlop.cli.own_reads import own_answers
+from qlop.cli.printing.terminal import CommandError
 from qlop.cycle.controller.importing import import_selection
 from qlop.cycle.observer.usage_reader import UsageReader
 from qlop.model.addresses.reports import has_reported, open_cards
@@ -44,7 +45,7 @@ def read(settings: Settings, *, asks_guests: bool = True) -> Offer:
         assert seen.inputs is not None, "the daemon has read the cluster"
         observed = seen.inputs.observed
     else:
-        from qlop.cli import read_cluster
+        from qlop.cli.own_reads import read_cluster
 
         observed = asyncio.run(read_cluster.read_site(settings, None))
     if problem := import_selection.incomplete_reason(observed):

@@ -4,10 +4,10 @@ from collections.abc import Collection, Sequence
 
 import typer
 
-from qlop.cli import terminal
 from qlop.cli.new.wishes import NONE
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.setup.dialog import Dialog
-from qlop.cli.terminal import CommandError
 from qlop.manifest.schema.validate import Entry
 from qlop.manifest.yaml.paths import value_at
 from qlop.model.observed.node import ObservedStorage

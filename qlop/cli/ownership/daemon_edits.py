@@ -4,9 +4,9 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from qlop.cli import daemon_client
-from qlop.cli.daemon_client import NO_DAEMON, DaemonReply, Refusal
-from qlop.cli.terminal import CommandError
+from qlop.cli.client import daemon_client
+from qlop.cli.client.daemon_client import NO_DAEMON, DaemonReply, Refusal
+from qlop.cli.printing.terminal import CommandError
 from qlop.model.desired.offer import WRITE_S, Offer
 from qlop.model.desired.patch import Wishes
 from qlop.model.ids import GuestName, VmId

@@ -8,10 +8,12 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli import daemon_client, fresh_manifests, options, terminal
-from qlop.cli.daemon_client import DaemonReply, Refusal
+from qlop.cli import options
+from qlop.cli.client import daemon_client, fresh_manifests
+from qlop.cli.client.daemon_client import DaemonReply, Refusal
 from qlop.cli.ownership.keep_options import Checkout
-from qlop.cli.terminal import CommandError
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.daemon.web import local_socket
 from qlop.features.discovery.run import requests
 from qlop.features.discovery.show import documents, texts
@@ -216,7 +218,7 @@ class Run:
                 raise CommandError(message, "Restart it: systemctl restart qlop")
 
     def _without_daemon(self, request: Document) -> DaemonReply:
-        from qlop.cli import read_guests
+        from qlop.cli.own_reads import read_guests
         from qlop.daemon.wiring import discover as wiring
 
         if self._own is None:

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from qlop.adapters.settings.settings import Settings
 from qlop.adapters.system import atomic_file
-from qlop.cli.terminal import CommandError
+from qlop.cli.printing.terminal import CommandError
 from qlop.manifest.export import write_manifests
 from qlop.manifest.load import load
 from qlop.model.desired.manifest_files import SourceTree

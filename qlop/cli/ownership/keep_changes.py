@@ -5,12 +5,15 @@ from dataclasses import replace
 from functools import cached_property, partial
 from pathlib import Path
 
-from qlop.cli import fresh_manifests, options, read_cluster, terminal
+from qlop.cli import options
+from qlop.cli.client import fresh_manifests
 from qlop.cli.order_options import OrderOptions
+from qlop.cli.own_reads import read_cluster
 from qlop.cli.ownership import import_changes
 from qlop.cli.ownership.daemon_edits import DaemonEdits
 from qlop.cli.ownership.keep_options import KeepOptions
-from qlop.cli.terminal import CommandError
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.cycle.controller.keep import choice
 from qlop.cycle.controller.keep.deleted_guest import removal_for
 from qlop.cycle.controller.keep.edited_guest import deleted_guest

@@ -5,11 +5,13 @@ from collections.abc import Iterable, Iterator
 from datetime import timedelta
 
 from qlop.adapters.settings.settings import Settings
-from qlop.cli import options, order_options, output, read_cluster, terminal
+from qlop.cli import options, order_options
 from qlop.cli.order_options import OrderOptions
+from qlop.cli.own_reads import read_cluster
 from qlop.cli.ownership import run_adoption
+from qlop.cli.printing import output, terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.setup.dialog import Dialog
-from qlop.cli.terminal import CommandError
 from qlop.cycle.command_rules import leaving
 from qlop.model.history.records import UNMANAGED
 from qlop.model.messages.remedy import Command, command

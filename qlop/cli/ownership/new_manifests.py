@@ -4,10 +4,11 @@ from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 
-from qlop.cli import fresh_manifests, terminal
+from qlop.cli.client import fresh_manifests
 from qlop.cli.ownership.daemon_edits import DaemonEdits
 from qlop.cli.ownership.import_changes import patch_lines
-from qlop.cli.terminal import CommandError
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.model.desired.patch import Wishes
 from qlop.model.ids import VmId
 from qlop.model.messages.remedy import Remedy, command

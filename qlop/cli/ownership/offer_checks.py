@@ -2,10 +2,12 @@
 
 from pathlib import Path
 
-from qlop.cli import daemon_client, options, terminal
+from qlop.cli import options
+from qlop.cli.client import daemon_client
 from qlop.cli.ownership.find_checks import DiscoverOptions, Run
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.setup.dialog import Dialog
-from qlop.cli.terminal import CommandError
 from qlop.ports import PortError
 from qlop.reporting import tty
 

@@ -8,9 +8,11 @@ from functools import partial
 from pathlib import Path
 
 from qlop.adapters.settings.settings import Settings
-from qlop.cli import daemon_client, own_cycles, terminal
-from qlop.cli.daemon_client import DaemonReply
-from qlop.cli.progress import count_bar
+from qlop.cli.client import daemon_client
+from qlop.cli.client.daemon_client import DaemonReply
+from qlop.cli.own_reads import own_cycles
+from qlop.cli.printing import terminal
+from qlop.cli.printing.progress import count_bar
 from qlop.cycle.controller.background import in_background
 from qlop.cycle.controller.cycle import CycleResult
 from qlop.cycle.observer.observer import ObserverCache

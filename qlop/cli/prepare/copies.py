@@ -6,15 +6,16 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Final
 
-from qlop.cli import options, read_cluster
+from qlop.cli import options
 from qlop.cli.doctor import images
 from qlop.cli.new.draft import KEEP, NIGHTLY, Spec
 from qlop.cli.new.storages import Storages
 from qlop.cli.new.wishes import DEFAULT_IMAGE, NONE, Wishes
+from qlop.cli.own_reads import read_cluster
 from qlop.cli.prepare.site import Site, Step
 from qlop.cli.prepare.wishes import RestoreWishes
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.recovery import chosen_backup
-from qlop.cli.terminal import CommandError
 from qlop.cycle.controller import restore_orders
 from qlop.manifest.export.text import short_text
 from qlop.manifest.export.write_manifests import entries_of

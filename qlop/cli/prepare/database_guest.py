@@ -15,7 +15,7 @@ from qlop.adapters.pve.reads.guest_agent import GuestAgent, error_text
 from qlop.adapters.settings.connections import GuestSshSettings
 from qlop.adapters.settings.settings import Settings
 from qlop.cli.prepare.wishes import DumpWishes, Engine
-from qlop.cli.terminal import CommandError
+from qlop.cli.printing.terminal import CommandError
 from qlop.features.dumps.run import reachable_guest
 from qlop.features.dumps.run.database_server import version_numbers
 from qlop.features.dumps.run.mariadb.mariadb_dump import NEEDED

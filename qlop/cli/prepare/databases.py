@@ -14,8 +14,8 @@ import typer
 from qlop.adapters.remote import key_pair
 from qlop.adapters.settings.settings import Settings
 from qlop.adapters.system import age
-from qlop.cli import options, terminal
-from qlop.cli.daemon_poll import DaemonPoll
+from qlop.cli import options
+from qlop.cli.client.daemon_poll import DaemonPoll
 from qlop.cli.doctor import images
 from qlop.cli.new import checks
 from qlop.cli.new.draft import Spec
@@ -25,9 +25,10 @@ from qlop.cli.prepare.database_guest import BOOT_S, DatabaseGuest, Inspection, S
 from qlop.cli.prepare.own_machine import OwnMachine
 from qlop.cli.prepare.site import AGAIN, Site, Step
 from qlop.cli.prepare.wishes import DumpWishes, Engine
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.recovery.dumps import dump_tasks, offline_key
 from qlop.cli.setup import files
-from qlop.cli.terminal import CommandError
 from qlop.features.dumps.run import keys
 from qlop.features.dumps.run.failure import NEW_KEY, DumpError
 from qlop.manifest.export.text import block_lines, short_text

@@ -8,10 +8,10 @@ from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 
-from qlop.cli import terminal
 from qlop.cli.new import directory
 from qlop.cli.ownership import import_changes
-from qlop.cli.terminal import CommandError
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.manifest.export import edit
 from qlop.manifest.export.text import flow_text
 from qlop.manifest.export.write_manifests import entries_of

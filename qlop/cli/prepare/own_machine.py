@@ -13,11 +13,12 @@ from typing import Final
 from qlop.adapters.remote.login import DEFAULT_PORT
 from qlop.adapters.settings.connections import DumpSettings, GuestSshSettings
 from qlop.adapters.system import atomic_file, paths
-from qlop.cli import daemon_client, terminal
+from qlop.cli.client import daemon_client
 from qlop.cli.prepare.site import AGAIN, Site, Step
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.settings import settings_yaml
 from qlop.cli.setup import files, unit
-from qlop.cli.terminal import CommandError
 from qlop.daemon.web import local_socket
 from qlop.features.dumps.run.directory import missing_mount
 from qlop.manifest.export.text import block_lines

@@ -9,18 +9,21 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from qlop.cli import daemon_client, options, read_cluster, terminal
-from qlop.cli.daemon_client import DaemonReply
+from qlop.cli import options
+from qlop.cli.client import daemon_client
+from qlop.cli.client.daemon_client import DaemonReply
 from qlop.cli.doctor import images
 from qlop.cli.new import addresses, checks, read_offer
 from qlop.cli.new.draft import Draft, Spec
 from qlop.cli.new.wishes import NONE, Wishes
+from qlop.cli.own_reads import read_cluster
 from qlop.cli.ownership import import_changes
 from qlop.cli.prepare.manifests import Manifests
 from qlop.cli.prepare.wishes import CommonWishes
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.recovery import chosen_backup
 from qlop.cli.setup.dialog import Dialog
-from qlop.cli.terminal import CommandError
 from qlop.features.dumps.run import reachable_guest
 from qlop.manifest.export.write_manifests import entries_of
 from qlop.model.cluster.privileges import Feature

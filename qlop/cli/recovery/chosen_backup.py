@@ -7,7 +7,9 @@ from typing import Annotated
 import typer
 
 from qlop.adapters.settings.settings import Settings
-from qlop.cli import arguments, daemon_cycle, terminal
+from qlop.cli import arguments
+from qlop.cli.client import daemon_cycle
+from qlop.cli.printing import terminal
 from qlop.cycle.controller import guest_in_use, restore_orders
 from qlop.cycle.controller.restore_orders import Ignored
 from qlop.model.desired.state import DesiredGuest
@@ -52,7 +54,7 @@ def read(
         CommandError: if there is none, or the cluster could not be read.
         typer.BadParameter: if ``at`` is not a time.
     """
-    from qlop.cli import read_cluster
+    from qlop.cli.own_reads import read_cluster
     from qlop.cli.recovery import journal_record
     from qlop.cycle.command_rules import new_identity
 
@@ -96,7 +98,7 @@ def guests_called(settings: Settings, name: str) -> tuple[CycleResult, list[Desi
     Raises:
         CommandError: if no manifest has this name, or the cluster could not be read.
     """
-    from qlop.cli import read_cluster
+    from qlop.cli.own_reads import read_cluster
 
     seen = daemon_cycle.take(settings, name) or read_cluster.read(settings)[0]
     guest_in_use.check_cluster(seen, name)

@@ -7,9 +7,9 @@ from datetime import UTC, datetime
 from typing import Final
 
 from qlop.adapters.settings.settings import Settings
-from qlop.cli import terminal
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.recovery import node_signs
-from qlop.cli.terminal import CommandError
 from qlop.cycle.controller.site_restore import root_work
 from qlop.cycle.controller.site_restore.node_plan import NodePlan
 from qlop.model.ids import GuestName

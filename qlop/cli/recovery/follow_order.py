@@ -9,12 +9,14 @@ from typing import Annotated, Final
 import typer
 from pydantic import TypeAdapter
 
-from qlop.cli import daemon_poll, options, order_options, terminal
+from qlop.cli import options, order_options
 from qlop.cli.applying import apply_state
-from qlop.cli.daemon_poll import DaemonPoll, WaitEndedError
+from qlop.cli.client import daemon_poll
+from qlop.cli.client.daemon_poll import DaemonPoll, WaitEndedError
 from qlop.cli.order_options import OrderOptions
-from qlop.cli.progress import step_bar
-from qlop.cli.terminal import CommandError
+from qlop.cli.printing import terminal
+from qlop.cli.printing.progress import step_bar
+from qlop.cli.printing.terminal import CommandError
 from qlop.cycle.command_rules.tally import Result, Tally
 from qlop.model.action.action import BackUpGuest, ProtectBackup
 from qlop.model.action.verb import Verb, verb_of
@@ -156,7 +158,7 @@ def _changes_vmid(order: Followed) -> bool:
 
 def _show_chores(given: OrderOptions, names: Sequence[str]) -> None:
     """Show what has not followed a new VMID. The daemon may have read the jobs minutes ago."""
-    from qlop.cli import read_cluster
+    from qlop.cli.own_reads import read_cluster
 
     try:
         settings = options.settings_of(given.config, given.overrides)
@@ -298,7 +300,7 @@ async def _carry_out(results: _Results, given: OrderOptions, show: Callable[[str
     A backup job must follow the guest in use, or it would delete the good backups of the old one.
     If qlop can't change the job, it protects the restored backup.
     """
-    from qlop.cli import own_cycles
+    from qlop.cli.own_reads import own_cycles
     from qlop.cycle.controller.site_restore.unprotected import unprotected
     from qlop.daemon.wiring import for_commands
     from qlop.reporting.render import site_restore

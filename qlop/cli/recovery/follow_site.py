@@ -8,10 +8,13 @@ from typing import Final
 
 from pydantic import TypeAdapter
 
-from qlop.cli import daemon_client, options, order_options, own_cycles, read_cluster, terminal
-from qlop.cli.daemon_poll import DaemonPoll, WaitEndedError
+from qlop.cli import options, order_options
+from qlop.cli.client import daemon_client
+from qlop.cli.client.daemon_poll import DaemonPoll, WaitEndedError
 from qlop.cli.order_options import OrderOptions
-from qlop.cli.terminal import CommandError
+from qlop.cli.own_reads import own_cycles, read_cluster
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.cycle.controller.cycle import CycleResult
 from qlop.cycle.controller.site_restore import duration, site_orders
 from qlop.cycle.controller.site_restore.shown_work import ShownWork

@@ -6,8 +6,8 @@ from dataclasses import replace
 from typing import Final
 
 from qlop.adapters.settings.settings import Settings
-from qlop.cli import own_cycles
-from qlop.cli.daemon_poll import DaemonPoll
+from qlop.cli.client.daemon_poll import DaemonPoll
+from qlop.cli.own_reads import own_cycles
 from qlop.daemon.wiring import for_commands
 from qlop.daemon.wiring.reading import stored_records
 from qlop.model.history.folds.fold import fold

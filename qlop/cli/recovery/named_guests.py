@@ -4,8 +4,8 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
 
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.recovery import chosen_backup
-from qlop.cli.terminal import CommandError
 from qlop.cycle.controller.cycle import CycleResult
 from qlop.cycle.controller.site_restore.node_plan import NodePlan, plan_for
 from qlop.cycle.controller.site_restore.site_plan import Wishes

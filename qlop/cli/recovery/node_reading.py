@@ -5,8 +5,10 @@ from dataclasses import replace
 
 from qlop.adapters.settings.settings import Settings
 from qlop.adapters.state.store import StateStore
-from qlop.cli import commit_in_force, order_options, read_guests
+from qlop.cli import order_options
+from qlop.cli.client import commit_in_force
 from qlop.cli.order_options import OrderOptions
+from qlop.cli.own_reads import read_guests
 from qlop.cycle.controller.checks_file import ChecksFileWatch
 from qlop.cycle.controller.cycle import CycleResult
 from qlop.cycle.controller.watched_hardware import WatchedHardware

@@ -5,9 +5,10 @@ from dataclasses import replace
 from functools import partial, reduce
 
 from qlop.adapters.settings.settings import Settings
-from qlop.cli import daemon_cycle, own_answers
+from qlop.cli.client import daemon_cycle
+from qlop.cli.own_reads import own_answers
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.recovery import chosen_backup
-from qlop.cli.terminal import CommandError
 from qlop.features.backups.plan import backup_list, unmanaged_list
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.backups import GuestBackups
@@ -43,7 +44,7 @@ def read(settings: Settings, name: str) -> tuple[CycleResult, list[GuestBackups]
         check(seen)
         seen = _with_backups(settings, seen, declared, ask)
     if seen is None:
-        from qlop.cli import read_guests
+        from qlop.cli.own_reads import read_guests
 
         seen = read_guests.read(
             settings, check=check, ask=ask, needs_risks=lambda seen: _has_unmanaged(seen, declared)

@@ -2,8 +2,8 @@
 
 from collections.abc import Iterable
 
-from qlop.cli import terminal
 from qlop.cli.order_options import State
+from qlop.cli.printing import terminal
 from qlop.model.text.line import Span, Tone, line
 
 

@@ -3,18 +3,13 @@
 from collections.abc import Sequence
 from datetime import timedelta
 
-from qlop.cli import (
-    by_tag,
-    daemon_cycle,
-    fresh_manifests,
-    options,
-    order_options,
-    own_answers,
-    terminal,
-)
+from qlop.cli import by_tag, options, order_options
+from qlop.cli.client import daemon_cycle, fresh_manifests
 from qlop.cli.order_options import OrderOptions
+from qlop.cli.own_reads import own_answers
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.recovery import chosen_backup
-from qlop.cli.terminal import CommandError
 from qlop.cycle.command_rules import order_check
 from qlop.cycle.command_rules.tally import Result, Tally
 from qlop.cycle.controller import guest_in_use, restore_orders
@@ -100,7 +95,7 @@ def _read(given: OrderOptions, name: str = "") -> CycleResult:
     settings = options.settings_of(given.config, given.overrides)
     if seen := daemon_cycle.take(settings, name):  # It has the lists if a manifest needs them.
         return own_answers.added_to(seen, settings, own_answers.backup_jobs)
-    from qlop.cli import read_cluster
+    from qlop.cli.own_reads import read_cluster
 
     fresh_manifests.refresh(settings.socket_file)
     asked = Questions(archives=True, objects=frozenset({SubjectKind.BACKUP_JOB}))

@@ -3,7 +3,7 @@
 import functools
 from collections.abc import Callable
 
-from qlop.cli import terminal
+from qlop.cli.printing import terminal
 from qlop.model.text.line import Span, Tone, line
 
 SHOWN_MAX = 5

@@ -14,13 +14,13 @@ from qlop.adapters.pve.http.certificate import ServerCertificate
 from qlop.adapters.secrets.secret_file import SecretFile, read
 from qlop.adapters.settings.connections import ApiSettings
 from qlop.adapters.settings.values import Address, Endpoint
-from qlop.cli import terminal
 from qlop.cli.doctor import connection
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.settings.setting_text import variable_of
 from qlop.cli.setup import files, join_cluster
 from qlop.cli.setup.dialog import Dialog
 from qlop.cli.setup.join_cluster import Cluster, TokenRefusedError
-from qlop.cli.terminal import CommandError
 from qlop.model.cluster.privileges import READ_ONLY, Grant
 from qlop.model.text.line import Span, Tone, line
 from qlop.model.times.local_time import utc_text

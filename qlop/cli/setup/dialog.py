@@ -9,8 +9,8 @@ from contextlib import contextmanager
 
 import typer
 
-from qlop.cli import output, terminal
-from qlop.cli.terminal import CommandError
+from qlop.cli.printing import output, terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.model.value_class import value_class
 from qlop.reporting import tty
 

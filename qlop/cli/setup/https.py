@@ -10,11 +10,13 @@ from pathlib import Path
 from qlop.adapters.settings.reporting import WebSettings
 from qlop.adapters.settings.values import DEFAULT_HTTPS_PORT, Address
 from qlop.adapters.system import paths
-from qlop.cli import find_page, options, terminal
+from qlop.cli import options
+from qlop.cli.client import find_page
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.setup import files, sections, self_signed, unit
 from qlop.cli.setup.dialog import Dialog
 from qlop.cli.setup.unit import Installation
-from qlop.cli.terminal import CommandError
 from qlop.daemon.web import certificate
 from qlop.daemon.web.certificate import UnusableError
 from qlop.daemon.web.page_address import ALL_IPV4

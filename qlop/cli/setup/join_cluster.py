@@ -21,7 +21,7 @@ from qlop.adapters.pve.parsers.parse_members import Members
 from qlop.adapters.pve.reads import api_reads
 from qlop.adapters.settings.connections import ApiSettings
 from qlop.adapters.settings.values import Address
-from qlop.cli.terminal import CommandError
+from qlop.cli.printing.terminal import CommandError
 from qlop.cycle.controller.early_warnings.endpoints import REFUSED
 from qlop.model.cluster.privileges import only_reads
 from qlop.model.ids import NodeName

@@ -9,11 +9,12 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from qlop.adapters.settings.settings import Settings
-from qlop.cli import options, terminal
+from qlop.cli import options
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.setup import receiver_unit, sections, unit
 from qlop.cli.setup.dialog import Dialog
 from qlop.cli.setup.unit import Installation
-from qlop.cli.terminal import CommandError
 from qlop.manifest.export import edit
 from qlop.manifest.export.write_manifests import entries_of
 from qlop.manifest.load import load

@@ -6,8 +6,9 @@ from pathlib import Path
 from pydantic import SecretStr
 
 from qlop.adapters.settings.reporting import NotifySettings
-from qlop.cli import options, terminal
-from qlop.cli.notify_check import send_test_message
+from qlop.cli import options
+from qlop.cli.printing import terminal
+from qlop.cli.printing.notify_check import send_test_message
 from qlop.cli.setup import files
 from qlop.cli.setup.dialog import Dialog
 from qlop.model.text.line import line

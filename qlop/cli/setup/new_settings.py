@@ -7,13 +7,13 @@ from pathlib import Path
 import yaml
 
 from qlop.adapters.system import paths
-from qlop.cli import terminal
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.settings import settings_yaml
 from qlop.cli.setup import (
     files,
 )
 from qlop.cli.setup.join_cluster import Cluster
-from qlop.cli.terminal import CommandError
 from qlop.model.desired.manifest_files import SourceFile
 
 SECRET_NAME = "api-token"  # noqa: S105 - the name of a file

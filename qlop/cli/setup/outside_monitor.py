@@ -5,7 +5,8 @@ from pathlib import Path
 
 from pydantic import SecretStr
 
-from qlop.cli import options, terminal
+from qlop.cli import options
+from qlop.cli.printing import terminal
 from qlop.cli.setup import files
 from qlop.cli.setup.dialog import Dialog
 from qlop.daemon.web import uptime_kuma

@@ -5,8 +5,8 @@ import stat
 import sys
 from pathlib import Path
 
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.setup import files, unit
-from qlop.cli.terminal import CommandError
 from qlop.sources.write import receiver
 
 SOCKET, SERVICE = "qlop-write.socket", "qlop-write@.service"

@@ -4,9 +4,10 @@ import os
 import tempfile
 from pathlib import Path
 
-from qlop.cli import options, terminal
+from qlop.cli import options
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.setup import keeping, receiver_unit, sections, unit
-from qlop.cli.terminal import CommandError
 from qlop.model.desired.manifest_files import SourceTree, digest_of_tree
 from qlop.model.messages.finding import Severity
 from qlop.sources import git_command, git_tree, tree_process

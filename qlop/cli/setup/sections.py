@@ -7,7 +7,7 @@ from pathlib import Path
 
 import yaml
 
-from qlop.cli import terminal
+from qlop.cli.printing import terminal
 from qlop.cli.settings import settings_yaml
 from qlop.cli.setup import files, unit
 from qlop.manifest.export import edit

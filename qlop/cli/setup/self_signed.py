@@ -12,8 +12,8 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.setup import unit
-from qlop.cli.terminal import CommandError
 from qlop.daemon.web.certificate import OWN_ISSUER
 
 LIFETIME = timedelta(days=820)

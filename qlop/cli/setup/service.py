@@ -3,7 +3,9 @@
 import os
 from datetime import datetime
 
-from qlop.cli import options, terminal
+from qlop.cli import options
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.setup import (
     https,
     keeping,
@@ -18,7 +20,6 @@ from qlop.cli.setup.dialog import Dialog
 from qlop.cli.setup.given_options import ConnectionOptions, StepOptions
 from qlop.cli.setup.join_cluster import Cluster
 from qlop.cli.setup.unit import Installation
-from qlop.cli.terminal import CommandError
 
 
 def change(installation: Installation, dialog: Dialog, steps: StepOptions) -> None:

@@ -10,10 +10,10 @@ from datetime import datetime
 from pathlib import Path
 
 from qlop.adapters.system import paths
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.settings import setting_text
 from qlop.cli.setup import files
 from qlop.cli.shipped_files import shipped_file
-from qlop.cli.terminal import CommandError
 from qlop.model.value_class import value_class
 
 UNIT = "qlop.service"

@@ -3,12 +3,13 @@
 from dataclasses import replace
 from pathlib import Path
 
-from qlop.cli import daemon_plan, read_cluster
 from qlop.cli.applying import plan_file
 from qlop.cli.applying.apply_state import ApplyState
 from qlop.cli.applying.plan_file import SavedPlan
+from qlop.cli.client import daemon_plan
 from qlop.cli.commands.manifests import apply
 from qlop.cli.commands.manifests.apply import Activity, ApplyResult
+from qlop.cli.own_reads import read_cluster
 from qlop.cycle.controller.cycle import CycleResult
 from qlop.cycle.controller.prediction import preview
 from qlop.cycle.controller.prediction.lookahead import Lookahead

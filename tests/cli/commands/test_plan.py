@@ -9,7 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from qlop.cli import daemon_plan, main
+from qlop.cli import main
+from qlop.cli.client import daemon_plan
 from qlop.ports import ErrorKind, PortError
 from qlop.reporting.render.plan import plan_document
 from tests import builders as b

@@ -12,7 +12,7 @@ from rich.console import Console
 from rich.live import Live
 
 from qlop.adapters.settings.values import Address
-from qlop.cli.daemon_client import DaemonReply
+from qlop.cli.client.daemon_client import DaemonReply
 from qlop.cli.demo import demo_end, demo_view
 from qlop.cli.demo.demo_setup import DemoSetup
 from qlop.cli.demo.demo_story import Story

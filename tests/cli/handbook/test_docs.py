@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from pvesim.cluster_spec import AclSpec, UserSpec
-from qlop.cli.daemon_client import DaemonReply
+from qlop.cli.client.daemon_client import DaemonReply
 from qlop.cli.handbook import read_facts
 from qlop.features.dumps.show.dumps import dumps_document
 from qlop.model.reading import Known, Unknown

@@ -8,7 +8,7 @@ from qlop.cli.prepare.database_guest import parse
 from qlop.cli.prepare.databases import source_in
 from qlop.cli.prepare.own_machine import with_sections
 from qlop.cli.prepare.wishes import Engine
-from qlop.cli.terminal import CommandError
+from qlop.cli.printing.terminal import CommandError
 
 MARIADB_10_6 = "mysql_family 10.6.18-MariaDB-0ubuntu0.22.04.1\t4096"
 POSTGRESQL = "postgresql 15.8 4096 C C.UTF-8"

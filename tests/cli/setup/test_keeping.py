@@ -8,8 +8,8 @@ import pytest
 
 from qlop.cli import options
 from qlop.cli.doctor import keeping
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.setup import receiver_unit, unit
-from qlop.cli.terminal import CommandError
 from qlop.manifest.load import load
 from qlop.model.messages.check_result import Outcome
 from qlop.model.messages.remedy import commands_in

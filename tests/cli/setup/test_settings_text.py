@@ -6,10 +6,10 @@ import pytest
 import yaml
 
 from qlop.adapters.settings.values import Address
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.settings import settings_file
 from qlop.cli.setup import connect, new_settings
 from qlop.cli.setup.join_cluster import Cluster
-from qlop.cli.terminal import CommandError
 
 CLUSTER = Cluster(
     name="hospital",

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from qlop.adapters.system import paths
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.setup import unit
 from qlop.cli.setup.unit import Installation
-from qlop.cli.terminal import CommandError
 
 NOW = datetime(2026, 12, 24, 16, tzinfo=UTC)
 SYSTEM_UNIT = Path(__file__).parents[3] / "systemd" / "qlop.service"

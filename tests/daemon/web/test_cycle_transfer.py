@@ -16,7 +16,7 @@ def naming(module, name):
     ("module", "name"),
     [
         pytest.param("pathlib", "Path", id="class-of-a-library"),
-        pytest.param("qlop.cli.daemon_poll", "DaemonPoll", id="class-outside-the-model"),
+        pytest.param("qlop.cli.client.daemon_poll", "DaemonPoll", id="class-outside-the-model"),
         pytest.param("qlop.model.status.cycle_result", "problem_of", id="function-of-the-model"),
         pytest.param("qlop.model.status.status", "datetime", id="class-that-the-model-imports"),
         pytest.param("qlop.model.status.cycle_result", "CycleResult.__class__", id="attribute"),

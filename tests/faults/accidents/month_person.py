@@ -12,7 +12,7 @@ from contextlib import asynccontextmanager
 from dataclasses import replace
 from typing import Any, override
 
-from qlop.cli import check_results
+from qlop.cli.client import check_results
 from qlop.cli.recovery.follow_site import ORDERED_FOR
 from qlop.cycle.command_rules.answers import is_answered
 from qlop.cycle.controller import ended_acceptance

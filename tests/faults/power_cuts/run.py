@@ -8,7 +8,7 @@ from dataclasses import dataclass, field, replace
 from typing import override
 
 from qlop.adapters.settings.reporting import NotifySettings
-from qlop.cli.terminal import CommandError
+from qlop.cli.printing.terminal import CommandError
 from qlop.cycle.controller.cycle import CycleResult
 from qlop.model.orders.orders import Drain
 from qlop.model.verdict import Hold, held_in

@@ -14,7 +14,7 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from qlop.cli import daemon_client
+from qlop.cli.client import daemon_client
 from qlop.cli.commands.features.dumps import restore_dump
 from qlop.cli.recovery.dumps import verified_dumps
 from qlop.features.dumps.run import process, worker

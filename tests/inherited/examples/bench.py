@@ -20,7 +20,8 @@ from pvesim.core.state import Guest
 from pvesim.guests import applications, power, units
 from pvesim.shell import interpreter
 from pvesim.shell.session import Session, Streams
-from qlop.cli import main, output
+from qlop.cli import main
+from qlop.cli.printing import output
 from qlop.daemon.web import local_socket
 from qlop.daemon.wiring import assembly, features
 from qlop.model.guest.guest_run import RunPlace

@@ -22,7 +22,8 @@ import structlog
 from pvesim.cluster import Cluster
 from qlop.adapters.pve.http.client import ProxmoxerApi
 from qlop.adapters.pve.http.endpoints import Endpoints
-from qlop.cli import main, options, terminal
+from qlop.cli import main, options
+from qlop.cli.printing import terminal
 from qlop.cycle.controller.cycle import CycleResult
 from qlop.cycle.controller.lease.cluster_lease import ClusterLease
 from qlop.cycle.controller.manifests.cached import CachedManifests

@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from functools import cache
 from typing import override
 
-from qlop.cli.terminal import CommandError
+from qlop.cli.printing.terminal import CommandError
 from qlop.cycle.command_rules import renaming
 from qlop.cycle.controller import restore_orders
 from qlop.manifest.load import load

@@ -11,7 +11,7 @@ from pydantic import TypeAdapter
 from qlop.adapters.state import table
 from qlop.adapters.state.store import StateStore
 from qlop.cli.handbook import read_month
-from qlop.cli.terminal import CommandError
+from qlop.cli.printing.terminal import CommandError
 from qlop.model.archives.archives import Archives
 from qlop.model.features.backups import BackupState, BackupStatus
 from qlop.model.history.records import History

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from qlop.cli import daemon_plan
+from qlop.cli.client import daemon_plan
 from qlop.manifest.load import load
 from qlop.model.desired.change_policy import ChangeMode, ChangePolicy
 from qlop.model.desired.state import DesiredDisk

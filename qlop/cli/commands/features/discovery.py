@@ -4,8 +4,8 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli import terminal
 from qlop.cli.ownership.find_checks import DiscoverOptions, Run
+from qlop.cli.printing import terminal
 
 Names = Annotated[
     list[str] | None,

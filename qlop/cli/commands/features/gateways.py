@@ -13,9 +13,11 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli import daemon_client, options, terminal
+from qlop.cli import options
+from qlop.cli.client import daemon_client
 from qlop.cli.commands.installation import secret
-from qlop.cli.terminal import CommandError
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.model.features.gateways import KEY_PATTERN, Vpn
 
 # ``qlop vpn``: create keys and peers, print their configuration, and show who was seen.

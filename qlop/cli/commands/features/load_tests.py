@@ -7,11 +7,13 @@ from typing import Annotated
 import typer
 from pydantic import BaseModel
 
-from qlop.cli import arguments, daemon_client, fresh_manifests, options, order_options, terminal
-from qlop.cli.daemon_client import DaemonReply, Refusal
-from qlop.cli.daemon_poll import DaemonPoll
+from qlop.cli import arguments, options, order_options
+from qlop.cli.client import daemon_client, fresh_manifests
+from qlop.cli.client.daemon_client import DaemonReply, Refusal
+from qlop.cli.client.daemon_poll import DaemonPoll
 from qlop.cli.order_options import EndOptions, OrderOptions
-from qlop.cli.terminal import CommandError
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.model.features.load_tests import LoadTested
 from qlop.model.features.restore_tests import TestResult
 from qlop.model.ids import ServiceName

@@ -8,13 +8,15 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli import daemon_client, fresh_manifests, options, order_options, terminal
+from qlop.cli import options, order_options
+from qlop.cli.client import daemon_client, fresh_manifests
+from qlop.cli.client.daemon_client import DaemonReply
 from qlop.cli.commands.manifests import plan
-from qlop.cli.daemon_client import DaemonReply
 from qlop.cli.order_options import EndOptions, OrderOptions
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.recovery import chosen_backup, follow_order
 from qlop.cli.recovery.dumps import dump_tasks
-from qlop.cli.terminal import CommandError
 from qlop.cycle.controller import restore_orders
 from qlop.features.restore_tests.plan import try_commit
 from qlop.features.restore_tests.show import restore_report
@@ -105,7 +107,7 @@ def _test_dump(name: str, given: OrderOptions, *, as_json: bool) -> int:
 def _report(given: OrderOptions, svg: Path | None, *, as_json: bool) -> int:
     reply = daemon_client.ask(options.socket_of(given.config, given.overrides), "restore-tests")
     if reply is None:
-        from qlop.cli import without_daemon
+        from qlop.cli.own_reads import without_daemon
         from qlop.features.restore_tests.show import in_daemon
 
         view = without_daemon.view_of_files(given.config, given.overrides)

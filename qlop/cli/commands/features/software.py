@@ -7,9 +7,12 @@ from typing import Annotated
 import typer
 
 from qlop.adapters.journal import run_output
-from qlop.cli import daemon_client, options, order_options, stored_history, terminal
+from qlop.cli import options, order_options
+from qlop.cli.client import daemon_client
 from qlop.cli.order_options import OrderOptions
-from qlop.cli.terminal import CommandError
+from qlop.cli.own_reads import stored_history
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.model.ids import GuestName
 from qlop.model.orders.renames import former_guest_names
 from qlop.model.text.line import line, plain
@@ -78,7 +81,7 @@ def patching(
     if reply is None:
         from qlop.adapters.state import table
         from qlop.adapters.state.store import StateStore
-        from qlop.cli import without_daemon
+        from qlop.cli.own_reads import without_daemon
         from qlop.features.software.run import round_file
         from qlop.features.software.show import in_daemon
         from qlop.model.status.status import BEFORE_FIRST_CYCLE

@@ -3,8 +3,9 @@
 import asyncio
 
 from qlop.adapters.system import paths
-from qlop.cli import options, terminal
+from qlop.cli import options
 from qlop.cli.doctor import check_all
+from qlop.cli.printing import terminal
 from qlop.cli.settings.settings_file import SettingsError
 from qlop.model.messages.check_result import CheckedArea, Outcome, failure
 from qlop.reporting.render.check_result import (

@@ -5,8 +5,8 @@ import asyncio
 import typer
 
 from qlop.cli import options
-from qlop.cli.notify_check import send_test_message
-from qlop.cli.terminal import CommandError
+from qlop.cli.printing.notify_check import send_test_message
+from qlop.cli.printing.terminal import CommandError
 from qlop.reporting.notify import destination
 
 

@@ -13,9 +13,11 @@ import typer
 from qlop.adapters.secrets import secret_file, store
 from qlop.adapters.secrets.secret_file import FoundSecret, SecretFile
 from qlop.adapters.system import age, atomic_file, paths
-from qlop.cli import daemon_client, options, terminal
+from qlop.cli import options
+from qlop.cli.client import daemon_client
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.settings import secrets
-from qlop.cli.terminal import CommandError
 from qlop.model.secrets import secret
 from qlop.model.text.json_value import Document
 from qlop.model.text.line import line

@@ -7,18 +7,19 @@ from pathlib import Path
 import typer
 
 from qlop.adapters.system import paths
-from qlop.cli import options, terminal
+from qlop.cli import options
 from qlop.cli.commands.installation import doctor
 from qlop.cli.commands.ownership import import_
 from qlop.cli.doctor import images
 from qlop.cli.ownership import existing, offer_checks
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.setup import connect, high_availability, new_settings, service
 from qlop.cli.setup.connection_request import request_of
 from qlop.cli.setup.dialog import Dialog
 from qlop.cli.setup.given_options import ConnectionOptions, Hosts, StepOptions, check_usage
 from qlop.cli.setup.join_cluster import Cluster
 from qlop.cli.setup.unit import Installation
-from qlop.cli.terminal import CommandError
 from qlop.cycle.controller.manifests import reader_process
 from qlop.model.desired.state import Desired
 from qlop.model.messages.check_result import CheckedArea

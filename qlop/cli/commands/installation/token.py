@@ -9,8 +9,10 @@ from typing import Annotated
 import typer
 
 from qlop.adapters.system import paths
-from qlop.cli import find_page, options, terminal
-from qlop.cli.terminal import CommandError
+from qlop.cli import options
+from qlop.cli.client import find_page
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.daemon.web import tokens
 from qlop.daemon.web.authorization import Right
 from qlop.model.text.line import line

@@ -11,12 +11,14 @@ from typing import Annotated
 import typer
 
 from qlop.adapters.settings.settings import Settings
-from qlop.cli import options, own_cycles, terminal
+from qlop.cli import options
 from qlop.cli.applying import apply_state, new_guests, plan_file
 from qlop.cli.applying.apply_state import ApplyState
 from qlop.cli.applying.plan_file import PlanFilter, SavedPlan
-from qlop.cli.progress import Progress
-from qlop.cli.read_cluster import observe
+from qlop.cli.own_reads import own_cycles
+from qlop.cli.own_reads.read_cluster import observe
+from qlop.cli.printing import terminal
+from qlop.cli.printing.progress import Progress
 from qlop.cycle.controller.cycle import CycleResult
 from qlop.cycle.controller.prediction.preview import outcomes_in
 from qlop.daemon.wiring import for_commands

@@ -6,9 +6,10 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from qlop.cli import options, terminal
+from qlop.cli import options
 from qlop.cli.new.wishes import Wishes
-from qlop.cli.terminal import CommandError
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.model.text.line import line
 
 if TYPE_CHECKING:
@@ -71,7 +72,7 @@ def new(
         return original.back_up(settings, wishes.copy_of, found, given)
 
     if wishes.refresh:
-        from qlop.cli import copy_refresh
+        from qlop.cli.prepare import copy_refresh
         from qlop.cli.prepare.manifests import Manifests
 
         manifests = Manifests(root)

@@ -10,8 +10,9 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from qlop.cli import daemon_plan, find_daemon, options, outdated_clone, plan_source
-from qlop.cli.daemon_client import DaemonReply
+from qlop.cli import options
+from qlop.cli.client import daemon_plan, find_daemon, outdated_clone, plan_source
+from qlop.cli.client.daemon_client import DaemonReply
 from qlop.sources import tree_process
 
 if TYPE_CHECKING:
@@ -147,8 +148,8 @@ def _new_plan(
     """Read the cluster, and return a plan. Also write it to the file ``out``."""
     import asyncio
 
-    from qlop.cli import read_cluster
     from qlop.cli.applying import plan_file
+    from qlop.cli.own_reads import read_cluster
     from qlop.model.reading import Absent, Unknown
     from qlop.reporting.render.preview import preview_document, preview_lines
 

@@ -10,18 +10,13 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli import (
-    daemon_client,
-    find_daemon,
-    fresh_manifests,
-    options,
-    terminal,
-    unpushed_commit,
-)
-from qlop.cli.daemon_client import Daemon, DaemonReply, Refusal
-from qlop.cli.daemon_plan import FETCH_S
-from qlop.cli.daemon_poll import DaemonPoll
-from qlop.cli.terminal import CommandError
+from qlop.cli import options
+from qlop.cli.client import daemon_client, find_daemon, fresh_manifests
+from qlop.cli.client.daemon_client import Daemon, DaemonReply, Refusal
+from qlop.cli.client.daemon_plan import FETCH_S
+from qlop.cli.client.daemon_poll import DaemonPoll
+from qlop.cli.printing import terminal, unpushed_commit
+from qlop.cli.printing.terminal import CommandError
 from qlop.model import units
 from qlop.model.outcomes.key_outcome import TakesEffect
 from qlop.model.text.json_value import Document, documents_in

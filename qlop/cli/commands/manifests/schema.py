@@ -1,6 +1,6 @@
 """``qlop schema``: the JSON Schema of manifests, for editors."""
 
-from qlop.cli import terminal
+from qlop.cli.printing import terminal
 from qlop.manifest.schema.jsonschema import json_schema
 
 

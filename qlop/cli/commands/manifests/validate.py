@@ -8,7 +8,8 @@ import typer
 
 from qlop.adapters.settings.settings import Settings
 from qlop.adapters.system import paths
-from qlop.cli import options, terminal
+from qlop.cli import options
+from qlop.cli.printing import terminal
 from qlop.cli.settings import setting_text
 from qlop.cycle.controller.manifests import reader_process
 from qlop.model.desired.state import Desired
@@ -104,7 +105,7 @@ async def _live_findings(settings: Settings, desired: Desired) -> tuple[Finding,
     Raises:
         PortError: if the cluster can't be read completely.
     """
-    from qlop.cli import read_cluster
+    from qlop.cli.own_reads import read_cluster
     from qlop.cycle.planner import live_check
 
     observed = await read_cluster.read_site(settings, desired)

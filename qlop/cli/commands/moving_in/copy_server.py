@@ -11,11 +11,13 @@ from typing import Annotated
 import typer
 
 from qlop.adapters.settings.settings import Settings
-from qlop.cli import options, order_options, read_cluster, terminal
+from qlop.cli import options, order_options
 from qlop.cli.commands.features.drain import drain
 from qlop.cli.commands.moving_in import permission, records
 from qlop.cli.order_options import OrderOptions
-from qlop.cli.terminal import CommandError
+from qlop.cli.own_reads import read_cluster
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.model import units
 from qlop.model.guest.guest import Power
 from qlop.model.ids import ServiceName

@@ -15,11 +15,12 @@ from qlop.adapters.pve.parsers.upid import vmid_of
 from qlop.adapters.secrets import secret_file
 from qlop.adapters.settings.connections import ApiSettings
 from qlop.adapters.settings.settings import Settings
-from qlop.cli import options, read_cluster
+from qlop.cli import options
 from qlop.cli.commands.moving_in import permission, records
 from qlop.cli.commands.moving_in.copy_server import say
 from qlop.cli.order_options import OrderOptions
-from qlop.cli.terminal import CommandError
+from qlop.cli.own_reads import read_cluster
+from qlop.cli.printing.terminal import CommandError
 from qlop.cycle.controller.cycle import CycleResult
 from qlop.cycle.controller.prediction.preview import problem_of
 from qlop.model.ids import StorageId, VmId

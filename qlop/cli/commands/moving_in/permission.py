@@ -1,8 +1,10 @@
 """Check that a command may change the site now."""
 
-from qlop.cli import daemon_client, options, order_options, terminal
+from qlop.cli import options, order_options
+from qlop.cli.client import daemon_client
 from qlop.cli.commands.features.drain import progress
 from qlop.cli.order_options import OrderOptions
+from qlop.cli.printing import terminal
 from qlop.moving_in.failure import CopyError
 
 

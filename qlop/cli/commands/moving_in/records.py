@@ -9,8 +9,8 @@ from pydantic import TypeAdapter, ValidationError
 
 from qlop.adapters.settings.settings import Settings
 from qlop.cli import order_options
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.setup import files
-from qlop.cli.terminal import CommandError
 from qlop.cycle.controller.lease.file_lease import FileLease
 from qlop.model.text.json_value import json_value
 from qlop.reporting.audit_trail.writer import Trail

@@ -5,10 +5,12 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli import arguments, daemon_client, options, order_options, terminal
-from qlop.cli.daemon_client import DaemonReply
+from qlop.cli import arguments, options, order_options
+from qlop.cli.client import daemon_client
+from qlop.cli.client.daemon_client import DaemonReply
 from qlop.cli.order_options import EndOptions, OrderOptions
-from qlop.cli.terminal import CommandError
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.cycle.command_rules import accepting
 from qlop.model.orders.orders import Head
 from qlop.model.text.json_value import Document, documents_in
@@ -58,7 +60,7 @@ def _problems(given: OrderOptions) -> list[Document]:
     """Return the problems that the daemon knows. Without a daemon, read the cluster."""
     answer = daemon_client.ask(options.socket_of(given.config, given.overrides), "status")
     if not isinstance(answer, DaemonReply):
-        from qlop.cli import read_cluster, without_daemon
+        from qlop.cli.own_reads import read_cluster, without_daemon
         from qlop.daemon.web import status_query
 
         seen = read_cluster.read_status(options.settings_of(given.config, given.overrides))

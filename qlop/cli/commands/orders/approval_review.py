@@ -4,11 +4,13 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from pathlib import Path
 
-from qlop.cli import daemon_client, fresh_manifests, options, order_options, terminal
-from qlop.cli.daemon_client import DaemonReply
+from qlop.cli import options, order_options
+from qlop.cli.client import daemon_client, fresh_manifests
+from qlop.cli.client.daemon_client import DaemonReply
 from qlop.cli.order_options import OrderOptions, State
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.setup.dialog import Dialog
-from qlop.cli.terminal import CommandError
 from qlop.cycle.command_rules import approving
 from qlop.cycle.command_rules.waiting import Request
 from qlop.model.action.action_id import action_name

@@ -7,11 +7,12 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli import arguments, options, order_options, terminal
+from qlop.cli import arguments, options, order_options
 from qlop.cli.commands.orders import approval_review, suspend
 from qlop.cli.order_options import EndOptions, OrderOptions, State
-from qlop.cli.site_zone import SITE_ZONE
-from qlop.cli.terminal import CommandError
+from qlop.cli.printing import terminal
+from qlop.cli.printing.site_zone import SITE_ZONE
+from qlop.cli.printing.terminal import CommandError
 from qlop.cycle.command_rules import approving, undoing
 from qlop.cycle.command_rules.waiting import WaitingFuse, fuses_in
 from qlop.model.ids import ActionId

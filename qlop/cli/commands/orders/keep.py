@@ -8,7 +8,7 @@ import typer
 from qlop.cli import options, order_options
 from qlop.cli.order_options import EndOptions, OrderOptions, State
 from qlop.cli.ownership.keep_options import KeepOptions
-from qlop.cli.terminal import CommandError
+from qlop.cli.printing.terminal import CommandError
 from qlop.model.ids import GuestName, ServiceName
 from qlop.model.orders.orders import Undelete
 

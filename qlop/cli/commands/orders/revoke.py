@@ -8,11 +8,12 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli import arguments, options, order_options, terminal
+from qlop.cli import arguments, options, order_options
 from qlop.cli.commands.features.drain import drain
 from qlop.cli.commands.orders.silence import show_later_ends
 from qlop.cli.order_options import OrderOptions, State
-from qlop.cli.terminal import CommandError
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.cycle.command_rules import revoking
 from qlop.model.orders import orders as kind
 from qlop.model.orders.orders import REVOKED_FOR, Order, Revoke

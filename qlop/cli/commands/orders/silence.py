@@ -7,10 +7,12 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli import arguments, by_tag, daemon_client, options, order_options, terminal
-from qlop.cli.daemon_client import DaemonReply
+from qlop.cli import arguments, by_tag, options, order_options
+from qlop.cli.client import daemon_client
+from qlop.cli.client.daemon_client import DaemonReply
 from qlop.cli.order_options import EndOptions, OrderOptions
-from qlop.cli.terminal import CommandError
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.cycle.command_rules import silence_ends
 from qlop.model.ids import VmId
 from qlop.model.orders.orders import EVERYTHING, Head, Order, Scope, ScopeKind, Silence
@@ -128,7 +130,7 @@ def show_later_ends(named: Sequence[Order], given: OrderOptions) -> None:
         options.socket_of(given.config, given.overrides), "page", "silenced"
     )
     if answer is None and (view := order_options.view_if_possible(given)):
-        from qlop.cli import without_daemon
+        from qlop.cli.own_reads import without_daemon
         from qlop.daemon.web import order_query
 
         answer = without_daemon.ask(order_query.silenced, view)
@@ -156,7 +158,7 @@ def _read_names(given: OrderOptions) -> tuple[Known, _Resolve]:
 
         return _known_in(answer), by_daemon
 
-    from qlop.cli import read_guests, without_daemon
+    from qlop.cli.own_reads import read_guests, without_daemon
     from qlop.daemon.web import status_query
 
     settings = options.settings_of(given.config, given.overrides)

@@ -8,7 +8,7 @@ import typer
 from qlop.cli import by_tag, options, order_options
 from qlop.cli.commands.orders.silence import From, order_for, show_later_ends, show_way_to_end
 from qlop.cli.order_options import EndOptions, OrderOptions, State
-from qlop.cli.terminal import CommandError
+from qlop.cli.printing.terminal import CommandError
 from qlop.model.orders.orders import (
     Freeze,
     Scope,

@@ -6,11 +6,14 @@ from typing import Annotated
 import typer
 
 from qlop.adapters.settings.settings import Settings
-from qlop.cli import arguments, fresh_manifests, options, order_options, read_cluster, terminal
+from qlop.cli import arguments, options, order_options
+from qlop.cli.client import fresh_manifests
 from qlop.cli.order_options import EndOptions, OrderOptions
+from qlop.cli.own_reads import read_cluster
 from qlop.cli.ownership import leave, new_manifests, offer_checks, run_adoption
 from qlop.cli.ownership.run_adoption import MarkOrder
-from qlop.cli.terminal import CommandError
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.cycle.command_rules import adopting
 from qlop.cycle.command_rules.adopting import ORDERED_FOR, ManagedGuest
 from qlop.cycle.controller.cycle import CycleResult

@@ -5,9 +5,11 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli import arguments, options, order_options, read_cluster, terminal
+from qlop.cli import arguments, options, order_options
 from qlop.cli.commands.ownership import adopt
 from qlop.cli.order_options import OrderOptions
+from qlop.cli.own_reads import read_cluster
+from qlop.cli.printing import terminal
 from qlop.cycle.command_rules import claiming, new_identity
 from qlop.cycle.command_rules.claiming import CLAIMED_FOR
 

@@ -14,9 +14,11 @@ import typer
 
 from qlop.adapters.pve.reads.limits import WantedReads
 from qlop.adapters.settings.settings import Settings
-from qlop.cli import daemon_cycle, options, status_line, terminal
+from qlop.cli import options
+from qlop.cli.client import daemon_cycle
 from qlop.cli.ownership import existing, import_changes
-from qlop.cli.terminal import CommandError
+from qlop.cli.printing import status_line, terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.cycle.command_rules import adopting
 from qlop.cycle.controller.importing import import_files, import_selection
 from qlop.cycle.controller.importing.import_files import Grouping, Import
@@ -284,7 +286,7 @@ def _checked(tree: SourceTree, profiles: Iterable[str]) -> SourceTree:
 
 def _refuse_managed(settings: Settings, name: str) -> None:
     """Raise ``CommandError`` if a person means a guest that has a manifest."""
-    from qlop.cli import read_cluster
+    from qlop.cli.own_reads import read_cluster
     from qlop.cycle.controller.prediction.preview import problem_of
 
     result, _ = read_cluster.read(settings, names=[name])

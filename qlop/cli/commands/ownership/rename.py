@@ -6,10 +6,12 @@ from typing import Annotated
 import typer
 
 from qlop.adapters.settings.settings import Settings
-from qlop.cli import options, order_options, read_cluster, terminal
+from qlop.cli import options, order_options
 from qlop.cli.order_options import OrderOptions
+from qlop.cli.own_reads import read_cluster
 from qlop.cli.ownership import run_adoption
 from qlop.cli.ownership.run_adoption import MarkOrder
+from qlop.cli.printing import terminal
 from qlop.cycle.command_rules import renaming
 from qlop.cycle.command_rules.claiming import CLAIMED_FOR
 from qlop.cycle.command_rules.renaming import HardwareIds

@@ -10,10 +10,12 @@ from typing import Annotated
 import typer
 
 from qlop.adapters.settings.settings import Settings
-from qlop.cli import options, order_options, read_cluster, terminal
+from qlop.cli import options, order_options
 from qlop.cli.order_options import OrderOptions
+from qlop.cli.own_reads import read_cluster
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.recovery import journal_record
-from qlop.cli.terminal import CommandError
 from qlop.cycle.command_rules import missing_list
 from qlop.cycle.controller.cycle import CycleResult
 from qlop.cycle.controller.prediction.preview import problem_of

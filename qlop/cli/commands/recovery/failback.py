@@ -7,15 +7,16 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli import options, order_options, terminal
+from qlop.cli import options, order_options
+from qlop.cli.client.daemon_poll import DaemonPoll
 from qlop.cli.commands.features.drain.drain import STAY_FOR
 from qlop.cli.commands.features.drain.progress import Consent
 from qlop.cli.commands.recovery import follow_failback
-from qlop.cli.daemon_poll import DaemonPoll
 from qlop.cli.order_options import OrderOptions
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.recovery import node_reading
 from qlop.cli.recovery.follow_order import INTERRUPTED
-from qlop.cli.terminal import CommandError
 from qlop.cycle.controller.cycle import CycleResult
 from qlop.cycle.controller.failback import failback_plan
 from qlop.cycle.controller.failback.failback_plan import Wishes

@@ -6,10 +6,12 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
-from qlop.cli import options, own_cycles, terminal
+from qlop.cli import options
+from qlop.cli.client.daemon_poll import DaemonPoll
 from qlop.cli.commands.features.drain import progress as drain_progress
 from qlop.cli.commands.features.drain.progress import Consent
-from qlop.cli.daemon_poll import DaemonPoll
+from qlop.cli.own_reads import own_cycles
+from qlop.cli.printing import terminal
 from qlop.cycle.controller.cycle import CycleResult
 from qlop.cycle.controller.failback.progress import Progress, shown_part
 from qlop.daemon.wiring import for_commands

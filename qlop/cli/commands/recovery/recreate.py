@@ -6,10 +6,12 @@ from typing import Annotated
 import typer
 
 from qlop.adapters.settings.settings import Settings
-from qlop.cli import arguments, options, order_options, read_cluster, terminal
+from qlop.cli import arguments, options, order_options
 from qlop.cli.order_options import EndOptions, OrderOptions
+from qlop.cli.own_reads import read_cluster
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.recovery import follow_order, journal_record
-from qlop.cli.terminal import CommandError
 from qlop.cycle.command_rules import new_identity
 from qlop.cycle.command_rules.missing import disappearance, loss_by_recreation, missing_guests
 from qlop.cycle.controller import restore_orders

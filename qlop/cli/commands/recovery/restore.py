@@ -8,13 +8,15 @@ from typing import Annotated
 import typer
 
 from qlop.adapters.settings.settings import Settings
-from qlop.cli import options, order_options, read_cluster, terminal
+from qlop.cli import options, order_options
 from qlop.cli.commands.recovery.restore_file import FileOptions, guest_for_files, restore_file
 from qlop.cli.commands.recovery.restore_site import SiteOptions, restore_site
 from qlop.cli.order_options import OrderOptions
+from qlop.cli.own_reads import read_cluster
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.recovery import chosen_backup, follow_order, running_copy
 from qlop.cli.recovery.dumps import guest_dumps
-from qlop.cli.terminal import CommandError
 from qlop.cycle.command_rules import missing, new_identity
 from qlop.cycle.controller import guest_in_use, restore_orders
 from qlop.cycle.controller.cycle import CycleResult

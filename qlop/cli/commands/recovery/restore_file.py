@@ -11,13 +11,14 @@ import typer
 from qlop.adapters.pve.calls import read_calls
 from qlop.adapters.pve.parsers.parse_archives import parse_backup_config
 from qlop.adapters.pve.parsers.parse_file_restore import EntryKind
-from qlop.cli import options, terminal
+from qlop.cli import options
 from qlop.cli.commands.recovery.restore_site import SiteOptions
 from qlop.cli.order_options import OrderOptions
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.recovery.single_files import fetch, locate, other_storage, show, source
 from qlop.cli.recovery.single_files.request import ROOT, Request
 from qlop.cli.recovery.single_files.saved_tree import IncompleteError, SavedTree, ask
-from qlop.cli.terminal import CommandError
 from qlop.cycle.command_rules import damaged
 from qlop.cycle.controller.restore_orders import Ignored
 from qlop.daemon.wiring.reading import open_api

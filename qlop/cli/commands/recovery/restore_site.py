@@ -7,12 +7,14 @@ from typing import Annotated, Final
 import typer
 
 from qlop.adapters.settings.settings import Settings
-from qlop.cli import arguments, options, order_options, read_cluster, terminal
+from qlop.cli import arguments, options, order_options
 from qlop.cli.order_options import OrderOptions
+from qlop.cli.own_reads import read_cluster
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.recovery import dead_node, follow_site, named_guests, node_reading
 from qlop.cli.recovery.dumps import verified_dumps
 from qlop.cli.recovery.follow_order import INTERRUPTED
-from qlop.cli.terminal import CommandError
 from qlop.cycle.controller.cycle import CycleResult
 from qlop.cycle.controller.prediction.preview import problem_of
 from qlop.cycle.controller.site_restore import duration, refusals, review, root_work, site_orders

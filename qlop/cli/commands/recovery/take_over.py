@@ -1,6 +1,7 @@
 """``qlop take-over``: make a standby active although its copy is not complete."""
 
-from qlop.cli import daemon_client, options
+from qlop.cli import options
+from qlop.cli.client import daemon_client
 
 
 def take_over(*, config: options.Config = None, overrides: options.Overrides = None) -> int:

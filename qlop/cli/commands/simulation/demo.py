@@ -11,12 +11,14 @@ import typer
 
 from qlop.adapters.settings.values import DEFAULT_LISTEN_PORT
 from qlop.adapters.system import workers
-from qlop.cli import daemon_client, options, terminal
-from qlop.cli.daemon_client import DaemonReply
+from qlop.cli import options
+from qlop.cli.client import daemon_client
+from qlop.cli.client.daemon_client import DaemonReply
 from qlop.cli.demo import demo_end, demo_setup, demo_signals
 from qlop.cli.demo.demo_setup import DemoSetup
 from qlop.cli.demo.demo_story import Story
 from qlop.cli.demo.demo_view import DemoStatus, View, event_key, parse_status, view_for
+from qlop.cli.printing import terminal
 from qlop.model.text.json_value import Document, documents_in
 from qlop.model.text.line import Span, Tone, line
 

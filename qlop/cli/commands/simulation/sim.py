@@ -14,8 +14,9 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from qlop.adapters.system import paths, workers
-from qlop.cli import options, simulator, terminal
+from qlop.cli import options, simulator
 from qlop.cli.demo import demo_cluster, demo_network
+from qlop.cli.printing import terminal
 from qlop.model.text.line import Line, Span, Tone, line
 from qlop.reporting import tty
 

@@ -6,7 +6,9 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli import arguments, daemon_client, options, terminal
+from qlop.cli import arguments, options
+from qlop.cli.client import daemon_client
+from qlop.cli.printing import terminal
 
 Name = Annotated[str, typer.Argument(help="A guest, a service, or a VMID.")]
 
@@ -33,7 +35,7 @@ def _explain_now(
     name: str, config: Path | None, overrides: list[str] | None
 ) -> daemon_client.DaemonReply:
     """Read the cluster, and return the explanation."""
-    from qlop.cli import read_guests, without_daemon
+    from qlop.cli.own_reads import read_guests, without_daemon
     from qlop.daemon.web import explain_query
 
     result = read_guests.read_named(options.settings_of(config, overrides), name)

@@ -4,7 +4,8 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli import daemon_client, options
+from qlop.cli import options
+from qlop.cli.client import daemon_client
 
 
 def application() -> typer.Typer:

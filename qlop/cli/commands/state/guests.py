@@ -8,8 +8,10 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli import ansible_inventory, by_tag, find_daemon, options, terminal
-from qlop.cli.read_table import read_table
+from qlop.cli import ansible_inventory, by_tag, options
+from qlop.cli.client import find_daemon
+from qlop.cli.own_reads.read_table import read_table
+from qlop.cli.printing import terminal
 from qlop.cycle.command_rules import tag_choice
 from qlop.model.guest.guest import Power
 from qlop.model.messages.text import first_names, misspelled

@@ -5,8 +5,9 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli import options, terminal
-from qlop.cli.terminal import CommandError
+from qlop.cli import options
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.model.text.line import line
 
 Out = Annotated[Path, typer.Option("--out", metavar="DIR", help="Directory for the files.")]

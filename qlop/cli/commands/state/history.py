@@ -7,9 +7,11 @@ from zoneinfo import ZoneInfo
 
 import typer
 
-from qlop.cli import arguments, daemon_client, options, terminal
-from qlop.cli.site_zone import SITE_ZONE
-from qlop.cli.thin_client import HISTORY_S
+from qlop.cli import arguments, options
+from qlop.cli.client import daemon_client
+from qlop.cli.client.thin_client import HISTORY_S
+from qlop.cli.printing import terminal
+from qlop.cli.printing.site_zone import SITE_ZONE
 from qlop.model.times.local_time import parse_since
 
 Name = Annotated[
@@ -62,7 +64,7 @@ def history(
             terminal.show_note(text)
         reply = None
     if reply is None:
-        from qlop.cli import stored_history, without_daemon
+        from qlop.cli.own_reads import stored_history, without_daemon
         from qlop.daemon.web import history_query
 
         name = arguments.if_possible(name, config, overrides) if name else None

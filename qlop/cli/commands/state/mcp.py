@@ -4,9 +4,9 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli.find_daemon import CaFile, TokenFile
+from qlop.cli.client.find_daemon import CaFile, TokenFile
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.settings.setting_text import URL
-from qlop.cli.terminal import CommandError
 
 Url = Annotated[
     str, typer.Option("--url", metavar="URL", envvar=URL, help="Address of the daemon's page.")
@@ -21,7 +21,7 @@ def mcp(
     The assistant starts this command, and talks to it on standard input and output. The answers
     do not contain the notes of guests.
     """
-    from qlop.cli import daemon_access
+    from qlop.cli.client import daemon_access
 
     assert token_file is not None, "the option has no default"
     url, tls = daemon_access.checked_url(url), daemon_access.tls(ca_file)

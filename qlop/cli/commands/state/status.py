@@ -12,9 +12,11 @@ from zoneinfo import ZoneInfo
 import typer
 from rich.text import Text
 
-from qlop.cli import arguments, daemon_client, find_daemon, options, terminal
-from qlop.cli.daemon_client import Daemon, DaemonReply, Refusal
-from qlop.cli.site_zone import SITE_ZONE
+from qlop.cli import arguments, options
+from qlop.cli.client import daemon_client, find_daemon
+from qlop.cli.client.daemon_client import Daemon, DaemonReply, Refusal
+from qlop.cli.printing import terminal
+from qlop.cli.printing.site_zone import SITE_ZONE
 from qlop.model.text.line import Line, Span, Tone, line
 from qlop.model.times.local_time import parse_since
 
@@ -121,7 +123,7 @@ def _status_now(
     as_json: bool,
 ) -> tuple[DaemonReply, int]:
     """Read the cluster, and return its status and the exit code."""
-    from qlop.cli import read_cluster, without_daemon
+    from qlop.cli.own_reads import read_cluster, without_daemon
     from qlop.cycle.controller.prediction.preview import problem_of
     from qlop.daemon.web import status_query
     from qlop.model.guest.health import Condition

@@ -5,10 +5,11 @@ from pathlib import Path
 from typing import Final
 from zoneinfo import ZoneInfo
 
-from qlop.cli import daemon_client, terminal
-from qlop.cli.daemon_client import DaemonReply, Refusal
-from qlop.cli.daemon_poll import DaemonPoll
-from qlop.cli.terminal import CommandError
+from qlop.cli.client import daemon_client
+from qlop.cli.client.daemon_client import DaemonReply, Refusal
+from qlop.cli.client.daemon_poll import DaemonPoll
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.features.dumps.run import requests
 from qlop.model.features.dumps import DumpRequest
 from qlop.model.text.json_value import Plain, documents_in, texts_in

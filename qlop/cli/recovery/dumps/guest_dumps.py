@@ -6,8 +6,8 @@ from typing import Final
 
 from qlop.cli import arguments, options
 from qlop.cli.order_options import OrderOptions
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.recovery.dumps import dump_tasks, verified_dumps
-from qlop.cli.terminal import CommandError
 from qlop.cycle.controller import restore_orders
 from qlop.cycle.controller.cycle import CycleResult
 from qlop.features.dumps.plan import choose, ordered_dump

@@ -3,9 +3,11 @@
 from pathlib import Path
 
 from qlop.adapters.settings.settings import Settings
-from qlop.cli import options, read_cluster, terminal
+from qlop.cli import options
+from qlop.cli.own_reads import read_cluster
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.recovery.dumps import verified_dumps
-from qlop.cli.terminal import CommandError
 from qlop.features.dumps.run import keys
 from qlop.features.dumps.run.failure import DumpError
 from qlop.model.messages.text import first_names

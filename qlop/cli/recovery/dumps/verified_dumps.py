@@ -6,8 +6,9 @@ from dataclasses import replace
 from pathlib import Path
 
 from qlop.adapters.settings.settings import Settings
-from qlop.cli import daemon_client, terminal
-from qlop.cli.daemon_client import DaemonReply
+from qlop.cli.client import daemon_client
+from qlop.cli.client.daemon_client import DaemonReply
+from qlop.cli.printing import terminal
 from qlop.cli.recovery.dumps import dump_tasks
 from qlop.features.dumps.plan.choose import former_folders, offered_dumps
 from qlop.features.dumps.run import process

@@ -6,13 +6,13 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path, PurePosixPath
 
 from qlop.adapters.pve.parsers.parse_file_restore import Entry, EntryKind
-from qlop.cli import progress, terminal
+from qlop.cli.printing import progress, terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.recovery.single_files import local_copy
 from qlop.cli.recovery.single_files.local_copy import Unpacked
 from qlop.cli.recovery.single_files.locate import Place
 from qlop.cli.recovery.single_files.request import ROOT, Request
 from qlop.cli.recovery.single_files.saved_tree import IncompleteError, SavedTree
-from qlop.cli.terminal import CommandError
 from qlop.model.text.line import Span, Tone, line
 from qlop.model.units import rounded_size
 from qlop.model.value_class import value_class

@@ -16,8 +16,8 @@ from dataclasses import dataclass, field
 from pathlib import Path, PurePosixPath
 from typing import BinaryIO, Self, cast, override
 
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.recovery.single_files.saved_tree import IncompleteError, Read
-from qlop.cli.terminal import CommandError
 
 PART_BYTES = 256 * 1024
 STAGING_PREFIX = "qlop-incomplete-"

@@ -13,10 +13,10 @@ from dataclasses import replace
 from pathlib import PurePosixPath
 
 from qlop.adapters.pve.parsers.parse_file_restore import Entry, EntryKind
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.recovery.single_files import local_copy
 from qlop.cli.recovery.single_files.request import ROOT, Request
 from qlop.cli.recovery.single_files.saved_tree import SavedTree
-from qlop.cli.terminal import CommandError
 from qlop.model.observed.state import GuestConfig
 from qlop.model.text.line import printable
 from qlop.model.value_class import value_class

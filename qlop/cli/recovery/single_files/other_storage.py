@@ -6,9 +6,9 @@ is unpacked as a restore does it (``restore_vma_archive`` in ``PVE/QemuServer.pm
 
 from pathlib import PurePosixPath
 
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.recovery.single_files.request import quoted
 from qlop.cli.recovery.single_files.source import Source
-from qlop.cli.terminal import CommandError
 from qlop.model.archives.archives import kind_of
 from qlop.model.guest.guest import GuestKind
 

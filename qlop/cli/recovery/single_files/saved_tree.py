@@ -12,7 +12,7 @@ from qlop.adapters.pve.calls import read_calls
 from qlop.adapters.pve.http.client import ProxmoxerApi
 from qlop.adapters.pve.parsers import parse, parse_resources
 from qlop.adapters.pve.parsers.parse_file_restore import Entry, parse_entries
-from qlop.cli import terminal
+from qlop.cli.printing import terminal
 from qlop.model.ids import NodeName
 from qlop.model.observed.state import ObservedTask
 from qlop.model.reading import Known, Unknown

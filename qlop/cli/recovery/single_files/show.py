@@ -4,9 +4,9 @@ import json
 from collections.abc import Sequence
 
 from qlop.adapters.pve.parsers.parse_file_restore import Entry, EntryKind
-from qlop.cli import terminal
+from qlop.cli.printing import terminal
+from qlop.cli.printing.site_zone import SITE_ZONE
 from qlop.cli.recovery.single_files.fetch import Fetched
-from qlop.cli.site_zone import SITE_ZONE
 from qlop.model.text.json_value import Document, json_value
 from qlop.model.text.line import Span, Tone, line, table
 from qlop.model.times.local_time import utc_text

@@ -18,10 +18,13 @@ from qlop.adapters.pve.parsers.upid import vmid_of
 from qlop.adapters.pve.reads import assemble, disabled_storages, encryption_keys
 from qlop.adapters.pve.reads.archives import VERIFYING
 from qlop.adapters.settings.settings import Settings
-from qlop.cli import arguments, daemon_cycle, read_cluster, terminal
+from qlop.cli import arguments
+from qlop.cli.client import daemon_cycle
+from qlop.cli.own_reads import read_cluster
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.recovery import chosen_backup
 from qlop.cli.recovery.single_files.saved_tree import ask
-from qlop.cli.terminal import CommandError
 from qlop.cycle.command_rules.damaged import Damaged, is_on_server
 from qlop.cycle.controller.cycle import CycleResult
 from qlop.cycle.controller.prediction.preview import problem_of

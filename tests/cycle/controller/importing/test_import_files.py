@@ -7,7 +7,7 @@ import pytest
 
 from qlop.cli.commands.ownership import import_
 from qlop.cli.ownership import existing
-from qlop.cli.terminal import CommandError
+from qlop.cli.printing.terminal import CommandError
 from qlop.cycle.controller.importing import import_files
 from qlop.cycle.controller.importing.import_files import Grouping, Import
 from qlop.cycle.controller.importing.import_selection import Choice

@@ -4,7 +4,7 @@ import pickle
 
 import pytest
 
-from qlop.cli import read_cluster
+from qlop.cli.own_reads import read_cluster
 from qlop.cycle.controller.keep.new_guest import manifest_for
 from qlop.model.desired.patch import Wishes
 from qlop.sources import files

@@ -4,8 +4,9 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli import by_tag, options, summary, terminal
+from qlop.cli import by_tag, options
 from qlop.cli.order_options import OrderOptions
+from qlop.cli.printing import summary, terminal
 from qlop.cli.recovery import follow_order, save_guests
 from qlop.cycle.command_rules.tally import Result, Tally
 

@@ -5,8 +5,10 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli import daemon_client, options, terminal
-from qlop.cli.daemon_client import DaemonReply
+from qlop.cli import options
+from qlop.cli.client import daemon_client
+from qlop.cli.client.daemon_client import DaemonReply
+from qlop.cli.printing import terminal
 from qlop.features.backups.show.backups import DECLARED_BACKUPS, NOT_CHECKED
 from qlop.model.bugs import CYCLE
 
@@ -73,7 +75,7 @@ def _list(name: str, config: Path | None, overrides: list[str] | None, *, as_jso
 
 def _backups_now(config: Path | None, overrides: list[str] | None) -> tuple[DaemonReply, int]:
     """Read the cluster, and return the backups and the exit code."""
-    from qlop.cli import read_guests, without_daemon
+    from qlop.cli.own_reads import read_guests, without_daemon
     from qlop.cycle.controller.cycle import CycleResult
     from qlop.cycle.controller.prediction.preview import problem_of
     from qlop.features.backups.show import in_daemon

@@ -5,11 +5,12 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli import by_tag, options, order_options, summary, terminal
-from qlop.cli.daemon_poll import DaemonPoll
+from qlop.cli import by_tag, options, order_options
+from qlop.cli.client.daemon_poll import DaemonPoll
 from qlop.cli.order_options import OrderOptions
+from qlop.cli.printing import summary, terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.recovery import follow_order
-from qlop.cli.terminal import CommandError
 from qlop.cycle.command_rules.tag_choice import labels_of
 from qlop.cycle.command_rules.tally import Result, Tally
 from qlop.model.messages.remedy import Remedy, command

@@ -10,11 +10,12 @@ from typing import Annotated
 import typer
 
 from qlop.adapters.system import paths
-from qlop.cli import options, order_options, terminal
+from qlop.cli import options, order_options
+from qlop.cli.client.daemon_poll import DaemonPoll, order_stays
 from qlop.cli.commands.features.drain.progress import Consent, daemon_status, follow
-from qlop.cli.daemon_poll import DaemonPoll, order_stays
 from qlop.cli.order_options import OrderOptions
-from qlop.cli.terminal import CommandError
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.features.drain.run.maintenance_file import MaintenanceFile
 from qlop.features.drain.run.read_ceph import CephState, read_ceph
 from qlop.features.drain.show.drain import guest_lines, preview_lines, without_approval_ids
@@ -203,7 +204,7 @@ async def read_with(
     Raises:
         CommandError: if the cluster can't be read completely, or the manifests have errors.
     """
-    from qlop.cli import read_cluster
+    from qlop.cli.own_reads import read_cluster
     from qlop.cycle.controller.prediction.preview import problem_of
     from qlop.daemon.wiring import for_commands
 

@@ -9,12 +9,13 @@ from typing import Annotated
 import typer
 
 from qlop.adapters.remote.node_shell import NodeShell
-from qlop.cli import options, order_options, terminal
+from qlop.cli import options, order_options
+from qlop.cli.client.daemon_poll import DaemonPoll, WaitEndedError
 from qlop.cli.commands.features.drain import drain
 from qlop.cli.commands.features.drain.progress import DaemonStatus, daemon_status
-from qlop.cli.daemon_poll import DaemonPoll, WaitEndedError
 from qlop.cli.order_options import OrderOptions
-from qlop.cli.terminal import CommandError
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.daemon.wiring import cluster_access
 from qlop.features.drain.plan.progress import has_ceph_storage
 from qlop.features.drain.run.maintain import DaemonView, DeviationError, Maintenance

@@ -6,11 +6,12 @@ from dataclasses import dataclass, field, replace
 
 from pydantic import BaseModel, ValidationError
 
-from qlop.cli import order_options, terminal
-from qlop.cli.daemon_client import DaemonReply, Refusal
-from qlop.cli.daemon_poll import PATIENCE_S, DaemonPoll
+from qlop.cli import order_options
+from qlop.cli.client.daemon_client import DaemonReply, Refusal
+from qlop.cli.client.daemon_poll import PATIENCE_S, DaemonPoll
 from qlop.cli.order_options import OrderOptions
-from qlop.cli.terminal import CommandError
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.features.drain.plan.awaited_starts import Starts
 from qlop.features.drain.show.drain import guest_lines, guest_text, summary_text
 from qlop.model import bugs

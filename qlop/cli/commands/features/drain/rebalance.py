@@ -6,13 +6,14 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli import options, order_options, terminal
+from qlop.cli import options, order_options
 from qlop.cli.applying import apply_state
+from qlop.cli.client.daemon_poll import DaemonPoll, order_stays
 from qlop.cli.commands.features.drain import progress
 from qlop.cli.commands.features.drain.drain import DryRun, read_with
-from qlop.cli.daemon_poll import DaemonPoll, order_stays
 from qlop.cli.order_options import EndOptions, OrderOptions
-from qlop.cli.progress import step_bar
+from qlop.cli.printing import terminal
+from qlop.cli.printing.progress import step_bar
 from qlop.features.drain.plan.rebalance import BUSY, NOTHING_TO_MOVE
 from qlop.model.orders.orders import Rebalance
 from qlop.model.status.needs import Need, need_of

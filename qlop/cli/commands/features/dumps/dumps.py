@@ -7,9 +7,11 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli import daemon_client, fresh_manifests, options, terminal
+from qlop.cli import options
+from qlop.cli.client import daemon_client, fresh_manifests
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.recovery.dumps import dump_tasks
-from qlop.cli.terminal import CommandError
 from qlop.model.features.dumps import AcceptRequest, TakeRequest
 from qlop.model.text.json_value import documents_in, texts_in
 from qlop.model.text.line import Span, Tone

@@ -9,10 +9,11 @@ from zoneinfo import ZoneInfo
 
 import typer
 
-from qlop.cli import options, order_options, terminal
+from qlop.cli import options, order_options
 from qlop.cli.order_options import OrderOptions
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.recovery.dumps import dump_tasks
-from qlop.cli.terminal import CommandError
 from qlop.features.dumps.plan.choose import instead_of_replacing, is_plain, small_in
 from qlop.model.features.dumps import CheckRequest, RestoreRequest, TableRequest
 from qlop.model.ids import GuestName

@@ -4,8 +4,9 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from qlop.cli import arguments, options, terminal
-from qlop.cli.terminal import CommandError
+from qlop.cli import arguments, options
+from qlop.cli.printing import terminal
+from qlop.cli.printing.terminal import CommandError
 
 if TYPE_CHECKING:
     from qlop.model.verdict import Held
@@ -30,8 +31,8 @@ def access(
     import contextlib
 
     from qlop.adapters.pve.http.client import ProxmoxerApi
-    from qlop.cli import read_cluster
     from qlop.cli.commands.features.firewall import clients
+    from qlop.cli.own_reads import read_cluster
     from qlop.cycle.controller.prediction.preview import problem_of
     from qlop.features.firewall.show.firewall import access_document, access_lines
     from qlop.model.ids import ServiceName

@@ -1,6 +1,7 @@
 """``qlop healing``: show how reliable the healing rules are."""
 
-from qlop.cli import daemon_client, options
+from qlop.cli import options
+from qlop.cli.client import daemon_client
 
 
 def report(
@@ -17,7 +18,7 @@ def report(
     """
     reply = daemon_client.ask(options.socket_of(config, overrides), "healing")
     if reply is None:
-        from qlop.cli import without_daemon
+        from qlop.cli.own_reads import without_daemon
         from qlop.features.healing.show import in_daemon
 
         view = without_daemon.view_of_files(config, overrides)

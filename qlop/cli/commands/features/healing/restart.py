@@ -7,12 +7,14 @@ from typing import Annotated
 
 import typer
 
-from qlop.cli import by_tag, fresh_manifests, options, order_options, summary, terminal
-from qlop.cli.daemon_poll import DaemonPoll
+from qlop.cli import by_tag, options, order_options
+from qlop.cli.client import fresh_manifests
+from qlop.cli.client.daemon_poll import DaemonPoll
 from qlop.cli.order_options import OrderOptions, State
+from qlop.cli.printing import summary, terminal
+from qlop.cli.printing.terminal import CommandError
 from qlop.cli.recovery import follow_order, running_copy
 from qlop.cli.setup.dialog import Dialog
-from qlop.cli.terminal import CommandError
 from qlop.cycle.command_rules import order_check, tag_choice
 from qlop.cycle.command_rules.tally import Result, Tally
 from qlop.model.guest.impact import Impact

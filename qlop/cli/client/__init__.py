@@ -1,0 +1,1 @@
+"""Find a running daemon, and ask it."""
