@@ -9,11 +9,11 @@ import time
 from typing import Any, NamedTuple, override
 
 from qlop.cli.start import DAEMON_GC_THRESHOLD
-from qlop.cycle.controller.background import in_background
-from qlop.cycle.controller.site_restore.rehearsal import rehearse
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.site_restore import Rehearsal, RehearsalSteps
 from qlop.model.status.event import Event, EventKind
+from qlop.recovery.site_restore.rehearsal import rehearse
+from qlop.upkeep.background import in_background
 from qlop.watch.risks.run.kept_rehearsal import PAUSE_PER_GUEST, at_once
 from tests.virtual_time import VirtualTimeLoop, now_s
 from tests.watch.risks.large_site import FIRST, LargeSite, large_spec

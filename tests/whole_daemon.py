@@ -11,7 +11,6 @@ from qlop.adapters.secrets.secret_file import FoundSecret
 from qlop.adapters.secrets.store import SecretStore
 from qlop.cycle.controller.cycle import CycleResult, CycleRunner
 from qlop.cycle.controller.input_builder import InputBuilder
-from qlop.cycle.controller.lease.cluster_lease import ClusterLease
 from qlop.cycle.controller.loop import Loop, Triggers
 from qlop.cycle.controller.manifests.active import ManifestSource
 from qlop.cycle.controller.order_watch import OrderWatch
@@ -28,6 +27,7 @@ from qlop.model.observed.own_machine import OwnMachine
 from qlop.model.status.event import Event
 from qlop.ports import Clock, Journal, Prober, PveApi, RemoteShell
 from qlop.reporting.telemetry.clock import SystemIds
+from qlop.upkeep.lease.cluster_lease import ClusterLease
 from tests.adapters.journal.memory_order_book import MemoryOrderBook
 from tests.simulated.mirrors import unpacker
 from tests.simulated.prober import SimSiteProber

@@ -502,7 +502,7 @@ def _foresight_of_daemon(daemon: Path, orders: Sequence[Order]) -> Mapping[str, 
 def state_of_cluster(given: OrderOptions) -> State:
     """Return the state without the daemon."""
     from qlop.cli.own_reads import read_cluster
-    from qlop.cycle.controller.prediction import foresight
+    from qlop.prediction import foresight
     from qlop.reporting.render.foresight import foresight_document
     from qlop.reporting.render.status.status import status_document
 

@@ -8,10 +8,8 @@ from typing import TYPE_CHECKING
 
 from qlop.adapters.journal import orderbook
 from qlop.cycle.command_rules import guest_forms, order_check
-from qlop.cycle.controller import restore_orders
 from qlop.cycle.controller.loop import DEFAULT_INTERVAL
 from qlop.cycle.controller.manifests.active import KnownManifests
-from qlop.cycle.controller.prediction import foresight, missing_privileges, order_preview, preview
 from qlop.cycle.controller.status.comparison import comparison
 from qlop.daemon.shared import Shared
 from qlop.daemon.wiring import (
@@ -44,6 +42,8 @@ from qlop.model.status.service_uptime import ServiceUptime
 from qlop.model.status.status import Status
 from qlop.model.status.view import OfferedRestore, View
 from qlop.ports import ErrorKind, PortError
+from qlop.prediction import foresight, missing_privileges, order_preview, preview
+from qlop.recovery import restore_orders
 from qlop.reporting.telemetry.clock import SystemIds
 from qlop.sources import git_tree
 from qlop.sources.git_mirror import GitMirror

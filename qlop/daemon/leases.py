@@ -9,8 +9,6 @@ from functools import partial
 
 import structlog
 
-from qlop.cycle.controller.lease.cluster_lease import ClusterLease
-from qlop.cycle.controller.lease.file_lease import FileLease
 from qlop.daemon.shared import Shared
 from qlop.daemon.wiring import (
     cluster_access,
@@ -18,6 +16,8 @@ from qlop.daemon.wiring import (
 )
 from qlop.model.status.status import BEFORE_FIRST_CYCLE
 from qlop.ports import PortError
+from qlop.upkeep.lease.cluster_lease import ClusterLease
+from qlop.upkeep.lease.file_lease import FileLease
 
 STANDBY_POLL = timedelta(seconds=2)
 """How often a qlop without the lease tries to get it."""

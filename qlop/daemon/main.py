@@ -13,11 +13,9 @@ from qlop.adapters.secrets.rotation import Rotation
 from qlop.adapters.settings.reporting import UptimeKumaSettings
 from qlop.adapters.settings.settings import Settings
 from qlop.adapters.system import progress
-from qlop.cycle.controller.background import RESTART_PAUSE_S, Task
 from qlop.cycle.controller.cycle import CycleResult
 from qlop.cycle.controller.cycle_without_plan import unwatched
 from qlop.cycle.controller.git.git_watch import GitWatch
-from qlop.cycle.controller.lease.cluster_lease import ClusterLease
 from qlop.cycle.controller.manifests.reader_process import ManifestProcess
 from qlop.cycle.controller.open_problems import OpenProblems
 from qlop.cycle.controller.uptime_file import UptimeFile
@@ -60,6 +58,8 @@ from qlop.reporting.telemetry import log as logs
 from qlop.reporting.telemetry import systemd
 from qlop.reporting.telemetry.metrics import CycleOutcome
 from qlop.sources.git_mirror import GitMirror
+from qlop.upkeep.background import RESTART_PAUSE_S, Task
+from qlop.upkeep.lease.cluster_lease import ClusterLease
 from qlop.version import full_version
 
 _LOGGED_BY_EXECUTOR = frozenset(

@@ -8,14 +8,10 @@ from typing import TYPE_CHECKING
 from qlop.adapters.journal.orderbook import SqliteOrderBook
 from qlop.adapters.settings.settings import Settings
 from qlop.adapters.state.store import StateStore
-from qlop.cycle.controller.background import Hangs, Tasks
 from qlop.cycle.controller.cycle import CycleResult
 from qlop.cycle.controller.git.git_watch import GitWatch
 from qlop.cycle.controller.git.pull_requests import PullRequestComments
-from qlop.cycle.controller.lease.cluster_lease import KEEPING
-from qlop.cycle.controller.lease.standby_setup import StandbySetup
 from qlop.cycle.controller.manifests.reader_process import ManifestProcess
-from qlop.cycle.controller.own_files import OwnFiles
 from qlop.cycle.controller.uptime_file import UptimeFile
 from qlop.daemon.wiring import (
     features,
@@ -28,6 +24,10 @@ from qlop.reporting.telemetry import systemd
 from qlop.reporting.telemetry.bug_log import BugLog
 from qlop.reporting.telemetry.clock import SystemClock
 from qlop.reporting.telemetry.metrics import Metrics
+from qlop.upkeep.background import Hangs, Tasks
+from qlop.upkeep.lease.cluster_lease import KEEPING
+from qlop.upkeep.lease.standby_setup import StandbySetup
+from qlop.upkeep.own_files import OwnFiles
 from qlop.version import full_version
 from qlop.watch.oversight.run.incident_log import IncidentLog
 

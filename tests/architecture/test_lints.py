@@ -95,7 +95,16 @@ def test_every_rule_is_called():
 
 def test_every_hold_is_used():
     used = names_in(
-        "rules/", "features/", "watch/", "cycle/planner/", "cycle/safety/", "cycle/controller/"
+        "rules/",
+        "features/",
+        "watch/",
+        "cycle/planner/",
+        "cycle/safety/",
+        "cycle/controller/",
+        "prediction/",
+        "recovery/",
+        "upkeep/",
+        "write_back/",
     )
 
     assert_only({f"Hold.{one.name}" for one in Hold} - used, (), "use it in a rule, or remove it")
@@ -198,10 +207,10 @@ OTHER_STARTS = {
     "rules/rollback/late_rollback.py ask": _BACK_TO_HA,
     "rules/rollback/obstacles.py find": _BACK_TO_HA,
     "cycle/command_rules/claiming.py refuse_second_copy": _NAMES_RISK,
-    "cycle/controller/failback/obstacles.py against_freeing": _NAMES_RISK,
-    "cycle/controller/failback/obstacles.py against_rejoin": _NAMES_RISK,
+    "recovery/failback/obstacles.py against_freeing": _NAMES_RISK,
+    "recovery/failback/obstacles.py against_rejoin": _NAMES_RISK,
     "rules/gates/guest_copies.py _other_address": "the copy starts without a network",
-    "cycle/controller/failback/root_work.py rejoin": "root's block looks for twins itself",
+    "recovery/failback/root_work.py rejoin": "root's block looks for twins itself",
     "model/status/trouble_text.py remedy": _STEPS,
     "model/status/trouble_text.py _start": _STEPS,
     "model/status/trouble_text.py _start_in_ha": _STEPS,
@@ -239,7 +248,7 @@ def test_no_idiom_hides_a_decision_from_readers_and_branch_coverage(idiom):
 
 FOR_PROGRAMS = {
     "cycle/command_rules/snapshotting.py",
-    "cycle/controller/early_warnings/policies.py",
+    "upkeep/early_warnings/policies.py",
     "model/times/local_time.py",
     "model/archives/retention.py",
     "adapters/journal/run_output.py",

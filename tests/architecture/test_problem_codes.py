@@ -20,7 +20,7 @@ MAKERS = ("Problem", "titled_warning", "Finding.warning")
 NOT_IN_DAEMON = (
     "manifest/",
     "cli/",
-    "cycle/controller/prediction/",
+    "prediction/",
     "cycle/planner/live_check",
     "moving_in/",
 )

@@ -8,7 +8,6 @@ import pytest
 
 from pvesim import cluster_spec
 from pvesim.cluster import Cluster
-from qlop.cycle.controller.prediction.preview import UnreadError, check_read
 from qlop.cycle.observer.observer import Observer
 from qlop.model.archives.archives import PruneRequest
 from qlop.model.features.balancer import BalancerQuestion
@@ -24,6 +23,7 @@ from qlop.model.plan.questions import NONE, Questions
 from qlop.model.reading import Known
 from qlop.model.subject import OBJECT_KINDS
 from qlop.ports import ErrorKind, PortError
+from qlop.prediction.preview import UnreadError, check_read
 from tests.architecture.forgotten import assert_only
 from tests.cycle.observer.fake_cluster import EPOCH, NO_EXTRAS, VirtualClock
 from tests.simulated.api import InProcessApi
@@ -192,5 +192,5 @@ def test_every_question_says_whether_the_plan_of_a_pull_request_waits_for_it():
     assert_only(
         {name for name in EXAMPLES if not is_awaited(name)},
         NOT_AWAITED_BY_PREVIEWS.split(),
-        "add it to cycle/controller/prediction/preview.py, or to NOT_AWAITED_BY_PREVIEWS in this test",
+        "add it to prediction/preview.py, or to NOT_AWAITED_BY_PREVIEWS in this test",
     )

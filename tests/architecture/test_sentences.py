@@ -20,7 +20,7 @@ _LAYOUT = {".", ";", ",", "\n", "\n\n"}
 FOREIGN = {
     "cli/main.py": 1,
     "cli/recovery/single_files/locate.py": 2,
-    "cycle/controller/lease/etcd_store.py": 1,
+    "upkeep/lease/etcd_store.py": 1,
     "cycle/executor/tasks.py": 1,
     "features/drain/run/read_ceph.py": 2,
     "features/dumps/run/failure.py": 1,
@@ -62,7 +62,7 @@ FOREIGN = {
 }
 """How often each module looks for the words of another program, such as an error of PVE."""
 STORED = {
-    "cycle/controller/early_warnings/access_watch.py": 1,
+    "upkeep/early_warnings/access_watch.py": 1,
     "adapters/journal/record_json.py": 4,
     "reporting/render/history_folding.py": 1,
     "rules/disk_moves/failures.py": 1,

@@ -13,12 +13,12 @@ from qlop.adapters.settings.values import Address
 from qlop.cli import main, options
 from qlop.cli.demo import demo_network
 from qlop.cli.recovery.node_signs import Signs, ask
-from qlop.cycle.controller.site_restore import life_signs
 from qlop.cycle.observer.health.network import NetworkProber
 from qlop.daemon.wiring import for_commands
 from qlop.model.guest.checks_file import ChecksEntry
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Answer, Reply, TcpCheck
+from qlop.recovery.site_restore import life_signs
 from tests.e2e import served
 from tests.laws.recovery.clinic import Clinic, vm
 from tests.simulated.prober import SimProber

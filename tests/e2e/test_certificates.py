@@ -22,11 +22,11 @@ from pvesim.cluster import Cluster
 from pvesim.messages import SimRequest
 from qlop.adapters.pve.http import tls
 from qlop.cli.settings import settings_file
-from qlop.cycle.controller.early_warnings import endpoints
 from qlop.model.messages.remedy import commands_in
-from tests.cycle.controller.early_warnings import site
+from qlop.upkeep.early_warnings import endpoints
 from tests.e2e.commands import qlop
 from tests.simulated import node_commands
+from tests.upkeep.early_warnings import site
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]  # real TLS on loopback
 

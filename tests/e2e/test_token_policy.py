@@ -9,8 +9,8 @@ import pytest
 from pvesim import cluster_spec
 from qlop.adapters.pve.http.client import ProxmoxerApi
 from qlop.cli.settings import settings_file
-from qlop.cycle.controller.early_warnings import policies
 from qlop.reporting.render import pveum
+from qlop.upkeep.early_warnings import policies
 from tests.e2e import node_shell
 from tests.e2e.commands import served_cluster
 from tests.e2e.pseudo_terminal import PseudoTerminal

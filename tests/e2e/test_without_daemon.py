@@ -12,9 +12,9 @@ from pvesim.cluster_spec import GuestSpec
 from qlop.adapters.journal.sqlite import SqliteJournal
 from qlop.model.features import restore_tests
 from qlop.model.features.healing import StepDue
-from tests.cycle.controller.lease.contest import set_lease
 from tests.e2e import served
 from tests.e2e.served import managed_vm, service
+from tests.upkeep.lease.contest import set_lease
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]  # the daemon runs as a process
 

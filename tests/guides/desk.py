@@ -33,7 +33,6 @@ from qlop.adapters.pve.http.endpoints import Endpoints
 from qlop.adapters.secrets import rotation
 from qlop.cli import main, options
 from qlop.cli.printing import output
-from qlop.cycle.controller.keep import process
 from qlop.cycle.controller.manifests import cached
 from qlop.cycle.controller.manifests.reader_process import ManifestProcess
 from qlop.daemon import signals
@@ -45,6 +44,7 @@ from qlop.ports import PveCall
 from qlop.reporting.telemetry.clock import SystemIds
 from qlop.sources.git_mirror import GitMirror
 from qlop.sources.write.git_writer import GitWriter
+from qlop.write_back.keep import process
 from tests.e2e.served import free_port
 from tests.laws.blindness.blind_api import BlindApi
 from tests.laws.blindness.virtual_machine import Machine

@@ -12,7 +12,6 @@ from pvesim import cluster_spec
 from pvesim.accidents import commands
 from pvesim.cluster import Cluster
 from qlop.cli import options
-from qlop.cycle.controller.keep import process
 from qlop.daemon import signals
 from qlop.daemon.main import Daemon
 from qlop.reporting.notify.destination import Destination
@@ -20,6 +19,7 @@ from qlop.reporting.notify.message import Message
 from qlop.reporting.notify.notifier import Notifier
 from qlop.reporting.render import pveum
 from qlop.sources.write.git_writer import GitWriter
+from qlop.write_back.keep import process
 from tests.e2e.served import free_port
 from tests.guides.blocks import DOCS
 from tests.guides.desk import TYPING_S, Desk, _without_time

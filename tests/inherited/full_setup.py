@@ -11,12 +11,12 @@ import yaml
 from pvesim.core.access import Token
 from qlop.adapters.pve.http.answer import NoAnswerError, UnsentError
 from qlop.adapters.pve.http.client import ProxmoxerApi as _RealClient
-from qlop.cycle.controller.lease.peer_link import PeerLink, Receipt
 from qlop.daemon.main import Daemon
 from qlop.daemon.wiring import reading
 from qlop.ports import PortError
 from qlop.reporting.render import pveum
 from qlop.sources.git_mirror import GitMirror
+from qlop.upkeep.lease.peer_link import PeerLink, Receipt
 from tests.e2e.served import free_port
 from tests.guides.desk import _without_time
 from tests.inherited.site import InheritedSite

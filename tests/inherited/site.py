@@ -28,7 +28,6 @@ from pvesim.cluster import Cluster
 from pvesim.cluster_spec import AclSpec, ClusterSpec
 from pvesim.core.state import Guest, Task
 from qlop.cli import options
-from qlop.cycle.controller.own_files import OwnFiles
 from qlop.daemon.main import Daemon
 from qlop.daemon.wiring import reading
 from qlop.daemon.wiring.restarts import Restarts
@@ -42,6 +41,7 @@ from qlop.reporting.notify.notifier import Notifier
 from qlop.reporting.render import pveum
 from qlop.sources import files
 from qlop.sources.write.git_writer import GitWriter
+from qlop.upkeep.own_files import OwnFiles
 from tests.e2e.served import free_port
 from tests.guides.desk import TYPING_S, _without_time
 from tests.guides.office import Office

@@ -6,11 +6,11 @@ import pytest
 
 from qlop.cli import options
 from qlop.cycle.controller import cycle_records
-from qlop.cycle.controller.lease.cluster_lease import ClusterLease
 from qlop.cycle.executor.sender import Sender
 from qlop.daemon.main import Daemon
 from qlop.daemon.web import health, uptime_kuma
 from qlop.features.backups.run.read_archives import ArchiveReader
+from qlop.upkeep.lease.cluster_lease import ClusterLease
 from tests.inherited.site import adopted
 from tests.laws.bugs.test_hangs import in_daemon
 from tests.planted_bugs import planted, waits

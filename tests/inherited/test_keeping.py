@@ -6,7 +6,7 @@ from urllib.parse import quote, unquote
 import pytest
 import yaml
 
-from qlop.cycle.controller.keep import process
+from qlop.write_back.keep import process
 from tests.inherited.site import InheritedSite, adopted, part, set_up
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]  # Each runs a daemon in virtual time.

@@ -3,9 +3,9 @@
 import pytest
 
 from qlop.cli import options
-from qlop.cycle.controller.lease.file_lease import FileLease
 from qlop.daemon.wiring import restarts
 from qlop.reporting.telemetry import machine
+from qlop.upkeep.lease.file_lease import FileLease
 from tests.inherited.site import adopted, watched
 from tests.laws.bugs.service import as_service
 

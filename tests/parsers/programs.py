@@ -9,7 +9,6 @@ import orjson
 
 from qlop.adapters.pve.parsers import parse_templates
 from qlop.adapters.remote.guest_shell import ERRORS_BYTES_MAX, OUTPUT_BYTES_MAX
-from qlop.cycle.controller.lease import etcd_store, peer_link
 from qlop.daemon.web import uptime_kuma
 from qlop.features.dumps.run import archive, failure
 from qlop.features.dumps.run.database_server import Purpose
@@ -25,6 +24,7 @@ from qlop.moving_in import databases, machine, rsync, server_checks
 from qlop.moving_in.failure import CopyError
 from qlop.ports import CommandResult, PortError
 from qlop.sources import forge, git_command, git_reports
+from qlop.upkeep.lease import etcd_store, peer_link
 from tests import builders as b
 from tests.features.load_tests.declared import BEGUN, TEST
 from tests.parsers.parser import Parser, as_bytes

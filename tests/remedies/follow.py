@@ -13,13 +13,13 @@ import typer
 
 from qlop.cli import main
 from qlop.cycle.command_rules.missing import disappearance
-from qlop.cycle.controller import restore_orders
 from qlop.cycle.controller.cycle import CycleResult
 from qlop.model.action.action_id import approval_key
 from qlop.model.guest.purpose import Purpose
 from qlop.model.ids import GuestName, NodeName, OrderId
 from qlop.model.orders.orders import CancelReturn, Head, Recreate, Revoke, approval_id
 from qlop.model.verdict import held_in
+from qlop.recovery import restore_orders
 from tests import builders
 from tests.remedies.offers import ASSEMBLED, offers
 from tests.scenarios import orders, stage, story

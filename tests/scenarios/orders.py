@@ -8,7 +8,6 @@ from itertools import count
 from qlop.cli.commands.features.drain.drain import unmanaged_on
 from qlop.cycle.command_rules import claiming, renaming
 from qlop.cycle.command_rules.missing_list import agreed, unconfirmed
-from qlop.cycle.controller import restore_orders
 from qlop.cycle.controller.cycle import CycleResult
 from qlop.model.action.action_id import approval_key
 from qlop.model.guest.purpose import Purpose
@@ -39,6 +38,7 @@ from qlop.model.orders.orders import (
     Undelete,
 )
 from qlop.model.units import parse_span
+from qlop.recovery import restore_orders
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.data.disk_data import DiskData
 from tests import builders as b

@@ -11,14 +11,14 @@ from qlop.adapters.settings.values import Address
 from qlop.cli.doctor import connection
 from qlop.cycle.command_rules import missing_list
 from qlop.cycle.controller.cycle import CycleResult
-from qlop.cycle.controller.prediction import preview
-from qlop.cycle.controller.prediction.preview import UnreadError
 from qlop.cycle.planner import live_check
 from qlop.features.drain.plan.node_failures import node_failures
 from qlop.manifest.load import load
 from qlop.model.features.drain import DrainState
 from qlop.model.history.past import Past
 from qlop.model.verdict import Converged, Held, Hold, held_in
+from qlop.prediction import preview
+from qlop.prediction.preview import UnreadError
 from qlop.sources import files
 from tests.cycle.controller.fake_parts import FixedManifests, Ids
 from tests.scenarios import converged_start, setup_token, stage, story

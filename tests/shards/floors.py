@@ -24,6 +24,10 @@ CYCLE = [
     "qlop/cycle/controller/*",
     "qlop/cycle/executor/*",
     "qlop/cycle/observer/*",
+    "qlop/prediction/*",
+    "qlop/recovery/*",
+    "qlop/upkeep/*",
+    "qlop/write_back/*",
     "qlop/adapters/journal/*",
     "qlop/adapters/pve/*",
 ]

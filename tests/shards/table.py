@@ -32,7 +32,14 @@ _IN_GATE_AND_ALL = {
     "rest": ("",),
     "released": ("released/",),
     "examples": ("inherited/examples/",),
-    "commands": ("cli/", "cycle/controller/"),
+    "commands": (
+        "cli/",
+        "cycle/controller/",
+        "prediction/",
+        "recovery/",
+        "upkeep/",
+        "write_back/",
+    ),
 }
 SUITES = {
     SHORT: {

@@ -16,7 +16,7 @@ from qlop.adapters.system import workers
 from tests.warm_start import client
 
 READER = "qlop.cycle.controller.manifests.reader_worker"
-_EDITOR = "qlop.cycle.controller.keep.worker"
+_EDITOR = "qlop.write_back.keep.worker"
 _WORKERS = ("qlop.features.dumps.run.worker", "qlop.reporting.notify.worker")
 IMPORTS = {
     "qlop": (

@@ -9,15 +9,6 @@ from typing import Any
 
 from qlop.adapters.system import atomic_file
 from qlop.cli.printing.terminal import CommandError
-from qlop.cycle.controller.prediction.agreed_actions import (
-    AgreedAction,
-    agreed_action,
-    agreed_options,
-    is_file_of_new_guest,
-    is_step_of_agreed_build,
-    is_step_of_agreed_job,
-    placement_in,
-)
 from qlop.features.firewall.plan.predicted_rules import has_agreed_rules
 from qlop.model.action.action import CreateSnapshot, DeleteSnapshot, SetServers
 from qlop.model.action.action_id import action_name
@@ -26,6 +17,15 @@ from qlop.model.ids import ActionId, GuestName, NodeName
 from qlop.model.plan.plan import Plan, Planned, PlannedAction, PlannedObject
 from qlop.model.text.json_value import iso_text
 from qlop.model.value_class import value_class
+from qlop.prediction.agreed_actions import (
+    AgreedAction,
+    agreed_action,
+    agreed_options,
+    is_file_of_new_guest,
+    is_step_of_agreed_build,
+    is_step_of_agreed_job,
+    placement_in,
+)
 from qlop.reporting.descriptions.action import action_text
 from qlop.reporting.render.plan import action_document, plan_document, plan_fingerprint
 

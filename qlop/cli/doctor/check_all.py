@@ -29,7 +29,6 @@ from qlop.cli.doctor import (
 from qlop.cli.doctor.connection import Connection
 from qlop.cli.own_reads import read_cluster
 from qlop.cli.own_reads.own_bugs import OwnBugs
-from qlop.cycle.controller.lease import lease_setup
 from qlop.cycle.controller.manifests.active import ActiveManifests
 from qlop.daemon.wiring import manifest_sources
 from qlop.model.bugs import Part, PartKind, WorkerError, attempt, contained, handled_by
@@ -48,6 +47,7 @@ from qlop.model.text.json_value import Document
 from qlop.ports import PortError
 from qlop.reporting.render.shown_parts import not_checked_text
 from qlop.sources import tree_process
+from qlop.upkeep.lease import lease_setup
 
 
 async def check_all(settings: Settings) -> tuple[CheckedArea, ...]:

@@ -7,13 +7,13 @@ from datetime import UTC, datetime
 from qlop.adapters.pve import versions
 from qlop.adapters.settings.connections import ApiSettings
 from qlop.adapters.settings.values import DEFAULT_API_PORT, Address
-from qlop.cycle.controller.cluster_clock import ClusterClock
-from qlop.cycle.controller.early_warnings import endpoints
-from qlop.cycle.controller.early_warnings.endpoints import Answer
 from qlop.model.messages.check_result import CheckResult, failure, passed, warning
 from qlop.model.times.local_time import utc_text
 from qlop.model.value_class import value_class
 from qlop.reporting.telemetry.clock import SystemClock
+from qlop.upkeep.cluster_clock import ClusterClock
+from qlop.upkeep.early_warnings import endpoints
+from qlop.upkeep.early_warnings.endpoints import Answer
 
 
 @value_class

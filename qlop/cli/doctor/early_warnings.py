@@ -6,12 +6,12 @@ from datetime import UTC, datetime, timedelta
 from qlop.adapters.pve.http.client import ProxmoxerApi
 from qlop.adapters.settings.connections import ApiSettings
 from qlop.adapters.settings.settings import Settings
-from qlop.cycle.controller.early_warnings import policies
-from qlop.cycle.controller.early_warnings.next_start import NextStartCheck
 from qlop.model.desired.state import Desired
 from qlop.model.messages.check_result import CheckResult, skipped, warning
 from qlop.model.observed.state import Observed
 from qlop.model.reading import Unknown
+from qlop.upkeep.early_warnings import policies
+from qlop.upkeep.early_warnings.next_start import NextStartCheck
 from qlop.watch.risks.plan.report import without_manifests
 
 

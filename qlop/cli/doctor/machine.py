@@ -16,12 +16,12 @@ from qlop.adapters.settings.settings import SecretSettings, Settings
 from qlop.adapters.system import age, disk
 from qlop.cli.client import daemon_client
 from qlop.cli.client.daemon_client import DaemonReply, Refusal
-from qlop.cycle.controller.early_warnings import own_disk
 from qlop.model.desired.state import Desired
 from qlop.model.messages.check_result import CheckResult, failure, passed, skipped, warning
 from qlop.model.units import counted, rounded_size
 from qlop.ports import PortError
 from qlop.sources import git
+from qlop.upkeep.early_warnings import own_disk
 
 SSH_TIMEOUT_S = 6.0
 GIT_TIMEOUT_S = 5.0

@@ -10,14 +10,14 @@ from qlop.adapters.pve.calls import lease_calls
 from qlop.adapters.pve.http.client import ProxmoxerApi
 from qlop.adapters.settings.settings import Settings
 from qlop.cli.doctor.token import Rights
-from qlop.cycle.controller.lease import fence, lease_setup
-from qlop.cycle.controller.lease.quorate_api import ENDPOINTS_MIN
 from qlop.model.cluster import privileges
 from qlop.model.cluster.privileges import Feature
 from qlop.model.messages.check_result import CheckResult, failure, passed, warning
 from qlop.ports import PortError, PveApi
 from qlop.sources.git_command import GitError
 from qlop.sources.git_reports import GitReports
+from qlop.upkeep.lease import fence, lease_setup
+from qlop.upkeep.lease.quorate_api import ENDPOINTS_MIN
 
 # Check that the lease is set up, which keeps a second qlop from changing the cluster.
 

@@ -12,7 +12,6 @@ from qlop.adapters.settings.settings import Settings
 from qlop.cli.client import daemon_cycle
 from qlop.cli.own_reads import own_answers
 from qlop.cli.printing.terminal import CommandError
-from qlop.cycle.controller.importing import import_selection
 from qlop.cycle.observer.usage_reader import UsageReader
 from qlop.model.addresses.reports import has_reported, open_cards
 from qlop.model.ids import NodeName
@@ -20,6 +19,7 @@ from qlop.model.observed.state import Observed
 from qlop.model.reading import Known
 from qlop.model.value_class import value_class
 from qlop.reporting.telemetry.clock import SystemClock
+from qlop.write_back.importing import import_selection
 
 
 @value_class

@@ -16,9 +16,6 @@ from qlop.cli.printing.terminal import CommandError
 from qlop.cycle.command_rules.answers import is_answered
 from qlop.cycle.controller.cycle import CycleResult, CycleRunner
 from qlop.cycle.controller.manifests.cached import CachedManifests
-from qlop.cycle.controller.prediction import between_copies, missing_privileges
-from qlop.cycle.controller.prediction.comparison import compared
-from qlop.cycle.controller.prediction.preview import problem_of, with_future
 from qlop.cycle.observer.observer import ObserverCache
 from qlop.daemon.wiring import for_commands, manifest_sources
 from qlop.daemon.wiring.components import Components
@@ -35,6 +32,9 @@ from qlop.model.plan.questions import NONE, Questions
 from qlop.model.reading import Absent, Known, Reading, Unknown
 from qlop.model.verdict import Hold, held_in
 from qlop.ports import PortError
+from qlop.prediction import between_copies, missing_privileges
+from qlop.prediction.comparison import compared
+from qlop.prediction.preview import problem_of, with_future
 from qlop.watch.oversight.run import snapshots
 
 # Read the cluster and make a plan, without a daemon.

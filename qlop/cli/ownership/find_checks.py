@@ -180,8 +180,8 @@ class Run:
 
     def _edit_own_files(self, added: Sequence[AddedChecks], refusal: str) -> list[EditedManifest]:
         from qlop.cli.ownership import import_changes
-        from qlop.cycle.controller.keep.added_checks import patches_for
         from qlop.sources import tree_process
+        from qlop.write_back.keep.added_checks import patches_for
 
         settings = options.settings_of(self._how.config, self._how.overrides)
         git = settings.git

@@ -14,18 +14,18 @@ from qlop.cli.ownership.daemon_edits import DaemonEdits
 from qlop.cli.ownership.keep_options import KeepOptions
 from qlop.cli.printing import terminal
 from qlop.cli.printing.terminal import CommandError
-from qlop.cycle.controller.keep import choice
-from qlop.cycle.controller.keep.deleted_guest import removal_for
-from qlop.cycle.controller.keep.edited_guest import deleted_guest
-from qlop.cycle.controller.keep.live_guest import live_guest
-from qlop.cycle.controller.keep.patch import patch_for
-from qlop.cycle.controller.prediction.preview import problem_of
 from qlop.model.desired.offer import Offer, as_seen, not_deleted, version_of
 from qlop.model.desired.patch import Patch, Wishes
 from qlop.model.ids import GuestName
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.text.json_value import Plain
+from qlop.prediction.preview import problem_of
 from qlop.sources import tree_process
+from qlop.write_back.keep import choice
+from qlop.write_back.keep.deleted_guest import removal_for
+from qlop.write_back.keep.edited_guest import deleted_guest
+from qlop.write_back.keep.live_guest import live_guest
+from qlop.write_back.keep.patch import patch_for
 
 
 class _OwnFiles:

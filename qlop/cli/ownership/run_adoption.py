@@ -13,7 +13,6 @@ from qlop.cli.client.daemon_client import DaemonReply
 from qlop.cli.own_reads import own_cycles
 from qlop.cli.printing import terminal
 from qlop.cli.printing.progress import count_bar
-from qlop.cycle.controller.background import in_background
 from qlop.cycle.controller.cycle import CycleResult
 from qlop.cycle.observer.observer import ObserverCache
 from qlop.cycle.planner import adopt_guest
@@ -25,6 +24,7 @@ from qlop.model.ids import ActionId, VmId
 from qlop.model.plan.plan import Plan
 from qlop.model.value_class import value_class
 from qlop.ports import ErrorKind, PortError
+from qlop.upkeep.background import in_background
 
 TIMEOUT_S = 60.0
 """Stop if no further guest is done for so long. Writing a mark takes a second."""

@@ -16,7 +16,6 @@ from qlop.cli.prepare.site import Site, Step
 from qlop.cli.prepare.wishes import RestoreWishes
 from qlop.cli.printing.terminal import CommandError
 from qlop.cli.recovery import chosen_backup
-from qlop.cycle.controller import restore_orders
 from qlop.manifest.export.text import short_text
 from qlop.manifest.export.write_manifests import entries_of
 from qlop.manifest.yaml.paths import value_at
@@ -30,6 +29,7 @@ from qlop.model.ids import GuestName, NodeName, StorageId, VmId
 from qlop.model.observed.state import Observed
 from qlop.model.plan import copy_checks
 from qlop.model.reading import Known, Unknown
+from qlop.recovery import restore_orders
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.existence.own_backups import OwnBackups
 

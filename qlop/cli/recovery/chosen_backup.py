@@ -10,8 +10,6 @@ from qlop.adapters.settings.settings import Settings
 from qlop.cli import arguments
 from qlop.cli.client import daemon_cycle
 from qlop.cli.printing import terminal
-from qlop.cycle.controller import guest_in_use, restore_orders
-from qlop.cycle.controller.restore_orders import Ignored
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import ObservedBackup
@@ -20,6 +18,8 @@ from qlop.model.status.cycle_result import CycleResult
 from qlop.model.text.duration import age_text
 from qlop.model.text.line import Span, Tone, line
 from qlop.model.times.local_time import utc_text
+from qlop.recovery import guest_in_use, restore_orders
+from qlop.recovery.restore_orders import Ignored
 
 # Find the backup of a guest that a person means, and show its age.
 

@@ -10,8 +10,6 @@ from qlop.adapters.settings.settings import Settings
 from qlop.cli.printing import terminal
 from qlop.cli.printing.terminal import CommandError
 from qlop.cli.recovery import node_signs
-from qlop.cycle.controller.site_restore import root_work
-from qlop.cycle.controller.site_restore.node_plan import NodePlan
 from qlop.model.ids import GuestName
 from qlop.model.messages.labels import Labels
 from qlop.model.messages.remedy import command
@@ -21,6 +19,8 @@ from qlop.model.plan.relocation import BLOCK_LASTS
 from qlop.model.plan.site_restore import Way
 from qlop.model.text.json_value import Plain, json_value
 from qlop.model.text.line import Line, Span, Tone, line
+from qlop.recovery.site_restore import root_work
+from qlop.recovery.site_restore.node_plan import NodePlan
 from qlop.reporting.render import dead_node, move_block, site_restore
 
 FLAG: Final = "--node-is-off"

@@ -301,8 +301,8 @@ async def _carry_out(results: _Results, given: OrderOptions, show: Callable[[str
     If qlop can't change the job, it protects the restored backup.
     """
     from qlop.cli.own_reads import own_cycles
-    from qlop.cycle.controller.site_restore.unprotected import unprotected
     from qlop.daemon.wiring import for_commands
+    from qlop.recovery.site_restore.unprotected import unprotected
     from qlop.reporting.render import site_restore
 
     restores = (one for one in results.orders if isinstance(one, Restore | UndoRestore | Recreate))

@@ -16,15 +16,15 @@ from qlop.cli.own_reads import own_cycles, read_cluster
 from qlop.cli.printing import terminal
 from qlop.cli.printing.terminal import CommandError
 from qlop.cycle.controller.cycle import CycleResult
-from qlop.cycle.controller.site_restore import duration, site_orders
-from qlop.cycle.controller.site_restore.shown_work import ShownWork
-from qlop.cycle.controller.site_restore.site_plan import SitePlan
-from qlop.cycle.controller.site_restore.unprotected import Unprotected, unprotected
 from qlop.daemon.wiring import for_commands
 from qlop.model.history.records import History
 from qlop.model.ids import GuestName
 from qlop.model.orders.orders import Head
 from qlop.model.plan.plan import Plan
+from qlop.recovery.site_restore import duration, site_orders
+from qlop.recovery.site_restore.shown_work import ShownWork
+from qlop.recovery.site_restore.site_plan import SitePlan
+from qlop.recovery.site_restore.unprotected import Unprotected, unprotected
 from qlop.reporting.render import site_progress, site_restore
 from qlop.reporting.render.order_progress import Stage
 from qlop.reporting.render.site_progress import EndWatch, GuestProgress, SiteProgress

@@ -7,10 +7,10 @@ from dataclasses import replace
 from qlop.cli.printing.terminal import CommandError
 from qlop.cli.recovery import chosen_backup
 from qlop.cycle.controller.cycle import CycleResult
-from qlop.cycle.controller.site_restore.node_plan import NodePlan, plan_for
-from qlop.cycle.controller.site_restore.site_plan import Wishes
-from qlop.cycle.controller.site_restore.stranded import Stranded
 from qlop.model.ids import GuestName, NodeName
+from qlop.recovery.site_restore.node_plan import NodePlan, plan_for
+from qlop.recovery.site_restore.site_plan import Wishes
+from qlop.recovery.site_restore.stranded import Stranded
 
 
 def added_to(

@@ -11,9 +11,6 @@ from qlop.adapters.pve.parsers.parse_members import Members, parse_members
 from qlop.adapters.settings.settings import Settings
 from qlop.adapters.settings.values import Address
 from qlop.adapters.system import silence
-from qlop.cycle.controller.site_restore import life_signs, open_ports
-from qlop.cycle.controller.site_restore.life_signs import Signs
-from qlop.cycle.controller.site_restore.open_ports import Answers, Target
 from qlop.cycle.observer.health.confined import network_prober
 from qlop.daemon.wiring import reading
 from qlop.model.guest.health import Answer, Reply
@@ -21,6 +18,9 @@ from qlop.model.ids import NodeName, VmId
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
 from qlop.ports import PortError
+from qlop.recovery.site_restore import life_signs, open_ports
+from qlop.recovery.site_restore.life_signs import Signs
+from qlop.recovery.site_restore.open_ports import Answers, Target
 from qlop.watch.oversight.run.node_memory import NodeMemory, SeenNode
 from qlop.watch.oversight.run.node_services import ServiceWatch
 

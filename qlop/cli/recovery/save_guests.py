@@ -12,7 +12,6 @@ from qlop.cli.printing.terminal import CommandError
 from qlop.cli.recovery import chosen_backup
 from qlop.cycle.command_rules import order_check
 from qlop.cycle.command_rules.tally import Result, Tally
-from qlop.cycle.controller import guest_in_use, restore_orders
 from qlop.features.backups.plan import paused_container
 from qlop.model.archives import backup_job
 from qlop.model.desired.state import DesiredGuest
@@ -29,6 +28,7 @@ from qlop.model.reading import Known
 from qlop.model.status.cycle_result import CycleResult, problem_of
 from qlop.model.subject import SubjectKind
 from qlop.model.times.schedule import cron_line
+from qlop.recovery import guest_in_use, restore_orders
 from qlop.reporting.render.status.guest_rows import GuestRow
 
 ORDERED_FOR = timedelta(days=1)

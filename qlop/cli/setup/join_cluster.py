@@ -22,12 +22,12 @@ from qlop.adapters.pve.reads import api_reads
 from qlop.adapters.settings.connections import ApiSettings
 from qlop.adapters.settings.values import Address
 from qlop.cli.printing.terminal import CommandError
-from qlop.cycle.controller.early_warnings.endpoints import REFUSED
 from qlop.model.cluster.privileges import only_reads
 from qlop.model.ids import NodeName
 from qlop.model.reading import Known, Unknown
 from qlop.model.value_class import value_class
 from qlop.ports import PortError
+from qlop.upkeep.early_warnings.endpoints import REFUSED
 
 TIMEOUT_S = 5.0
 """Certificates of a node that takes longer are not read."""

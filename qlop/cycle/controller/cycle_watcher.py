@@ -4,9 +4,9 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from qlop.adapters.pve.reads.limits import WantedReads
-from qlop.cycle.controller.failback.watched import open_work
 from qlop.cycle.controller.features import CycleFeatures
 from qlop.cycle.controller.status.watch_status import WatchStatus
+from qlop.cycle.controller.watched_failback import open_work
 from qlop.model.history.records import History
 from qlop.model.messages.finding import Finding
 from qlop.model.observed.own_machine import OwnMachine

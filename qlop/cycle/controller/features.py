@@ -8,8 +8,6 @@ from operator import is_
 from typing import Self
 
 from qlop.adapters.pve.reads.limits import WantedReads
-from qlop.cycle.controller.background import Task
-from qlop.cycle.controller.early_warnings.next_start import NextStartCheck
 from qlop.features.backups.plan import backup_status, first_run
 from qlop.features.backups.run.past_damage import PastDamage
 from qlop.features.backups.show.backups import backup_events
@@ -44,6 +42,8 @@ from qlop.model.subject import service_of_access
 from qlop.ports import Clock, PveApi
 from qlop.rules import lost_answers
 from qlop.rules.data.storage_homes import Homes, homes_of
+from qlop.upkeep.background import Task
+from qlop.upkeep.early_warnings.next_start import NextStartCheck
 from qlop.watch.protections.plan.all_checks import new_checks
 from qlop.watch.protections.run.watch import ProtectionWatch
 from qlop.watch.risks.plan.outside_backups import OutsideBackups

@@ -6,7 +6,6 @@ from datetime import datetime, timedelta
 from functools import partial
 
 from qlop.cycle.controller.checks_file import ChecksFileWatch
-from qlop.cycle.controller.cluster_clock import ClusterClock
 from qlop.cycle.controller.features import site_without_manifests
 from qlop.cycle.controller.kept_addresses import KeptAddresses
 from qlop.cycle.controller.manifests.active import ActiveManifests
@@ -29,6 +28,7 @@ from qlop.model.plan.plan import LastAddresses, PlanInput, ReplicaStarts, Verifi
 from qlop.model.secrets.secret import SecretRef
 from qlop.model.status.ordered_guests import for_present_guests
 from qlop.rules import stranded_actions
+from qlop.upkeep.cluster_clock import ClusterClock
 
 
 def _no_unusable_secrets(_: Desired) -> Mapping[SecretRef, str]:

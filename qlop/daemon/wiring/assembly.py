@@ -18,8 +18,6 @@ from qlop.adapters.pve.reads.failed_reads import watched
 from qlop.adapters.settings.settings import Settings
 from qlop.adapters.state.store import StateStore
 from qlop.adapters.system import progress
-from qlop.cycle.controller.background import Task
-from qlop.cycle.controller.lease.cluster_lease import ClusterLease, LeaseState
 from qlop.cycle.controller.manifests.active import ManifestSource
 from qlop.cycle.executor.executor import Executor
 from qlop.cycle.executor.sender import Channels
@@ -41,6 +39,8 @@ from qlop.reporting.audit_trail.recorded_api import RecordedApi
 from qlop.reporting.audit_trail.writer import Trail
 from qlop.reporting.telemetry.clock import SystemClock
 from qlop.reporting.telemetry.metrics import Metrics
+from qlop.upkeep.background import Task
+from qlop.upkeep.lease.cluster_lease import ClusterLease, LeaseState
 
 JOURNAL_KEPT = timedelta(days=180)
 """The period of `qlop history`. Records that qlop still needs are kept longer."""

@@ -6,13 +6,13 @@ from contextlib import asynccontextmanager, contextmanager
 
 from qlop.adapters.remote.node_shell import NodeShell
 from qlop.adapters.settings.settings import Settings
-from qlop.cycle.controller.lease import lease_setup
-from qlop.cycle.controller.lease.cluster_lease import ClusterLease
-from qlop.cycle.controller.lease.file_lease import FileLease
-from qlop.cycle.controller.lease.quorate_api import QuorateApi
 from qlop.daemon.wiring.reading import open_api
 from qlop.ports import ErrorKind, PortError, PveApi
 from qlop.reporting.telemetry.metrics import Metrics
+from qlop.upkeep.lease import lease_setup
+from qlop.upkeep.lease.cluster_lease import ClusterLease
+from qlop.upkeep.lease.file_lease import FileLease
+from qlop.upkeep.lease.quorate_api import QuorateApi
 
 
 @contextmanager

@@ -15,7 +15,6 @@ from qlop.adapters.secrets.store import SecretStore
 from qlop.adapters.settings.settings import Settings
 from qlop.adapters.state.store import StateStore
 from qlop.cycle.controller import ended_acceptance
-from qlop.cycle.controller.background import Task, Tasks
 from qlop.cycle.controller.cycle import CycleResult, CycleRunner
 from qlop.cycle.controller.loop import Loop, Triggers
 from qlop.cycle.observer.cluster.crash_watch import CrashWatch
@@ -40,6 +39,7 @@ from qlop.model.status.status import Status
 from qlop.ports import PathProber, PortError
 from qlop.reporting.telemetry.clock import SystemClock, SystemIds
 from qlop.rules.failback import home_orders
+from qlop.upkeep.background import Task, Tasks
 from qlop.watch.protections.plan import noticed_failovers
 
 if TYPE_CHECKING:
@@ -180,7 +180,7 @@ class Components:
 
     def warn_early(self) -> None:
         """Add the task that warns before the daemon loses its access to the cluster."""
-        from qlop.cycle.controller.early_warnings.access_watch import AccessWatch  # noqa: PLC0415
+        from qlop.upkeep.early_warnings.access_watch import AccessWatch  # noqa: PLC0415
 
         watch = AccessWatch(
             settings=self.settings,

@@ -7,9 +7,6 @@ from functools import partial
 
 from qlop.adapters.settings.settings import Settings
 from qlop.cycle.controller.cycle import CycleResult
-from qlop.cycle.controller.keep import process
-from qlop.cycle.controller.keep.keeper import Keeper
-from qlop.cycle.controller.keep.requests import Requests
 from qlop.cycle.observer.health.confined import network_prober
 from qlop.daemon.wiring import reading
 from qlop.daemon.wiring.components import Components
@@ -25,6 +22,9 @@ from qlop.ports import Clock, Prober, PveApi
 from qlop.reporting.audit_trail.writer import Trail
 from qlop.reporting.telemetry.clock import SystemClock
 from qlop.sources.write import file_swap
+from qlop.write_back.keep import process
+from qlop.write_back.keep.keeper import Keeper
+from qlop.write_back.keep.requests import Requests
 
 
 def in_daemon(

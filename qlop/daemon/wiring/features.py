@@ -9,7 +9,6 @@ from dataclasses import replace
 from functools import partial
 from typing import NamedTuple
 
-from qlop.cycle.controller.background import Task
 from qlop.daemon.wiring.components import Components
 from qlop.features.backups.show import in_daemon as backups
 from qlop.features.balancer.show import in_daemon as balancer
@@ -37,6 +36,7 @@ from qlop.model.features.load_tests import LoadTested
 from qlop.model.text.gauge import StatusGauge
 from qlop.model.text.json_value import json_value
 from qlop.model.text.route import Routes
+from qlop.upkeep.background import Task
 from qlop.watch.oversight.run.site_watch import SiteWatch
 from qlop.watch.oversight.run.snapshots import SnapshotLists
 from qlop.watch.protections.plan.all_checks import new_checks

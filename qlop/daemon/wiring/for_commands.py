@@ -53,12 +53,12 @@ async def read_write(
         PortError: ``CONFLICT`` if another qlop holds the lease. Other kinds if the journal can't
             be opened.
     """
-    from qlop.cycle.controller.lease import lease_setup
-    from qlop.cycle.controller.lease.file_lease import FileLease
     from qlop.daemon.wiring import features
     from qlop.daemon.wiring.assembly import components
     from qlop.daemon.wiring.cluster_access import acquire, cluster_lease
     from qlop.reporting.telemetry.metrics import Metrics
+    from qlop.upkeep.lease import lease_setup
+    from qlop.upkeep.lease.file_lease import FileLease
     from qlop.version import full_version
 
     lease = FileLease(settings.lease_file)

@@ -5,10 +5,10 @@ from datetime import datetime
 
 from qlop.adapters.state import table
 from qlop.adapters.state.store import StateFile, StateStore
-from qlop.cycle.controller.background import Task
 from qlop.daemon.wiring.components import Components
 from qlop.model.bugs import Hides, contained, judgement
 from qlop.model.history.incident import Incident
+from qlop.upkeep.background import Task
 from qlop.watch.oversight.run.boots import BootWatch
 from qlop.watch.oversight.run.gaps import GapWatch
 from qlop.watch.oversight.run.incident_log import IncidentLog

@@ -4,9 +4,6 @@ import asyncio
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from datetime import timedelta
 
-from qlop.cycle.controller.keep.keeper import Keeper
-from qlop.cycle.controller.keep.ownership import OwnershipRequests
-from qlop.cycle.controller.keep.requests import Requests
 from qlop.daemon.wiring import manifest_sources
 from qlop.daemon.wiring.components import Components
 from qlop.model.desired.offer import Consent
@@ -16,6 +13,9 @@ from qlop.model.orders.orders import Head, Order
 from qlop.ports import Clock
 from qlop.reporting.audit_trail.writer import Trail
 from qlop.reporting.telemetry.clock import SystemIds
+from qlop.write_back.keep.keeper import Keeper
+from qlop.write_back.keep.ownership import OwnershipRequests
+from qlop.write_back.keep.requests import Requests
 
 LOOK_S = 90.0
 POLL_S = 0.05

@@ -6,10 +6,6 @@ from collections.abc import Awaitable, Callable
 from qlop.adapters.settings.settings import Settings
 from qlop.adapters.system import progress
 from qlop.cycle.controller.cycle import CycleResult
-from qlop.cycle.controller.keep import process
-from qlop.cycle.controller.keep.edited_guest import EditedGuest
-from qlop.cycle.controller.keep.keeper import Keeper, SlowWork
-from qlop.cycle.controller.keep.tidying import Tidying
 from qlop.cycle.planner import planner
 from qlop.model.desired.manifest_edit import ManifestEdit
 from qlop.model.desired.manifest_files import SourceTree
@@ -18,6 +14,10 @@ from qlop.model.desired.patch import Patch, Wishes
 from qlop.reporting.audit_trail.writer import Trail
 from qlop.sources.write.git_writer import GitWriter
 from qlop.sources.writers import writer_for
+from qlop.write_back.keep import process
+from qlop.write_back.keep.edited_guest import EditedGuest
+from qlop.write_back.keep.keeper import Keeper, SlowWork
+from qlop.write_back.keep.tidying import Tidying
 
 
 def keeper_for(

@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING
 
 from qlop.adapters.settings.git import GitSettings
 from qlop.adapters.settings.settings import Settings
-from qlop.cycle.controller.background import Task
 from qlop.cycle.controller.manifests import refresh
 from qlop.cycle.controller.manifests.authors import edits_between
 from qlop.cycle.controller.manifests.earlier import manifests_of
@@ -24,6 +23,7 @@ from qlop.ports import ErrorKind, PortError
 from qlop.sources import git_tree
 from qlop.sources.git_command import GitError
 from qlop.sources.git_mirror import GitMirror
+from qlop.upkeep.background import Task
 
 if TYPE_CHECKING:
     from qlop.cycle.controller.fleet_member import FleetMember

@@ -11,9 +11,7 @@ from qlop.adapters.pve.http.client import ProxmoxerApi
 from qlop.adapters.secrets.store import SecretStore
 from qlop.adapters.settings.settings import Settings
 from qlop.adapters.state.store import StateStore
-from qlop.cycle.controller.background import Task, Tasks
 from qlop.cycle.controller.checks_file import ChecksFileWatch
-from qlop.cycle.controller.cluster_clock import ClusterClock
 from qlop.cycle.controller.cycle import CycleRunner
 from qlop.cycle.controller.cycle_reads import CycleReads
 from qlop.cycle.controller.cycle_statuses import CycleStatuses
@@ -21,7 +19,6 @@ from qlop.cycle.controller.features import CycleFeatures
 from qlop.cycle.controller.input_builder import InputBuilder
 from qlop.cycle.controller.loop import Triggers
 from qlop.cycle.controller.manifests.active import ManifestSource
-from qlop.cycle.controller.site_restore.rehearsal import rehearse
 from qlop.cycle.observer.health.confined import network_prober
 from qlop.cycle.observer.health.monitor import HealthMonitor
 from qlop.daemon.wiring.components import Components
@@ -32,8 +29,11 @@ from qlop.features.survive.run.failover_watch import FailoverWatch
 from qlop.model.bugs import Hides
 from qlop.model.plan.questions import Questions
 from qlop.model.status.event import Event
+from qlop.recovery.site_restore.rehearsal import rehearse
 from qlop.reporting.telemetry.clock import SystemClock, SystemIds
 from qlop.reporting.telemetry.machine import own_machine
+from qlop.upkeep.background import Task, Tasks
+from qlop.upkeep.cluster_clock import ClusterClock
 
 
 def assemble(

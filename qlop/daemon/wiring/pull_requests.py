@@ -9,7 +9,6 @@ from qlop.cycle.controller.git.pull_requests import (
     PullRequestComments,
     recent_reports,
 )
-from qlop.cycle.controller.prediction.preview import UnreadError
 from qlop.daemon.wiring.components import Components
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.history.selection import (
@@ -19,6 +18,7 @@ from qlop.model.messages.finding import Severity
 from qlop.model.plan.preview import Preview, Review
 from qlop.model.plan.questions import NONE as NO_QUESTIONS
 from qlop.ports import ErrorKind, PortError
+from qlop.prediction.preview import UnreadError
 from qlop.reporting.render.commit_report import CommitReport
 from qlop.reporting.render.preview_markdown import preview_markdown
 from qlop.sources.forge import Forge, PullRequest

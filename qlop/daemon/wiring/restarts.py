@@ -17,11 +17,8 @@ import structlog
 from qlop.adapters.settings.settings import Settings
 from qlop.adapters.state import table
 from qlop.adapters.state.store import StateFile, StateStore
-from qlop.cycle.controller.background import in_background
 from qlop.cycle.controller.cycle_without_plan import CyclesWithoutPlan
-from qlop.cycle.controller.lease.file_lease import FileLease
 from qlop.cycle.controller.manifests.reader_process import ManifestProcess
-from qlop.cycle.controller.own_files import RETRY_S, Send
 from qlop.daemon.wiring import assembly, cluster_access, features, watcher
 from qlop.model import bugs
 from qlop.model.status.status import Status
@@ -37,6 +34,9 @@ from qlop.reporting.telemetry.bug_log import BugLog
 from qlop.reporting.telemetry.clock import SystemClock
 from qlop.reporting.telemetry.metrics import Metrics
 from qlop.sources.git_mirror import GitMirror
+from qlop.upkeep.background import in_background
+from qlop.upkeep.lease.file_lease import FileLease
+from qlop.upkeep.own_files import RETRY_S, Send
 from qlop.version import full_version
 
 LOOP_ENDS_AFTER_S: Final = 3600.0

@@ -1,7 +1,7 @@
 """Decide whether the daemon writes the changes of a guest into its manifest (``byHand: keep``).
 
 All open changes of a guest are one commit, or one question.
-``cycle/controller/keep/`` does the writing.
+``write_back/keep/`` does the writing.
 """
 
 from collections.abc import Iterator

@@ -6,10 +6,10 @@ import pytest
 
 from qlop.adapters.pve.calls import read_calls
 from qlop.adapters.pve.reads.booting_agents import BOOT_MAX, BootingAgents
-from qlop.cycle.controller.background import in_background
 from qlop.model.action.verb import Verb
 from qlop.model.history.records import History
 from qlop.ports import ErrorKind, PortError, PveCall
+from qlop.upkeep.background import in_background
 from tests import builders as b
 from tests import virtual_time
 from tests.virtual_time import VirtualClock, now_s

@@ -15,9 +15,9 @@ from qlop.adapters.pve.calls import images, read_calls
 from qlop.adapters.pve.http import no_answer
 from qlop.adapters.pve.http.adapter import TrustingAdapter
 from qlop.adapters.settings.connections import ApiSettings
-from qlop.cycle.controller.lease.quorate_api import QuorateApi
 from qlop.model.history.records import Finished
 from qlop.ports import PortError, Upload
+from qlop.upkeep.lease.quorate_api import QuorateApi
 from tests import virtual_time
 from tests.adapters.pve.http.test_client import REFUSED, client
 from tests.features.images.site import UNPACKED, Site

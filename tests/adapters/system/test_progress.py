@@ -5,8 +5,8 @@ import asyncio
 import pytest
 
 from qlop.adapters.system import progress
-from qlop.cycle.controller.background import Hangs, in_background
 from qlop.model import bugs
+from qlop.upkeep.background import Hangs, in_background
 from tests import virtual_time
 
 HOUR_S = 3600

@@ -8,13 +8,13 @@ from types import SimpleNamespace
 import pytest
 
 from qlop.adapters.remote import login
-from qlop.cycle.controller.site_restore import open_ports
 from qlop.cycle.observer.health.ask import CheckRunner
 from qlop.cycle.observer.health.checked_guest import CheckedGuest
 from qlop.features.firewall.run.path_prober import SiteProber
 from qlop.model.features.firewall import Place, ProbePath
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.health import GOOD, Reply, TcpCheck
+from qlop.recovery.site_restore import open_ports
 from tests.virtual_time import now_s, pause_process
 
 ADDRESS, PORT, LIMIT_S = "10.0.0.1", 443, 2

@@ -11,13 +11,13 @@ from qlop.cli.commands.manifests import apply
 from qlop.cli.commands.manifests.apply import Activity, ApplyResult
 from qlop.cli.own_reads import read_cluster
 from qlop.cycle.controller.cycle import CycleResult
-from qlop.cycle.controller.prediction import preview
-from qlop.cycle.controller.prediction.lookahead import Lookahead
 from qlop.model.history.records import Failure, History
 from qlop.model.ids import ActionId, GuestName
 from qlop.model.messages.finding import Finding, Severity
 from qlop.model.text import line
 from qlop.model.verdict import Act, Converged, Held, Hold, SubjectVerdict
+from qlop.prediction import preview
+from qlop.prediction.lookahead import Lookahead
 from qlop.reporting.render.preview import preview_document
 from tests.cli.scripts import Script, result, subject
 from tests.reporting.render import worlds

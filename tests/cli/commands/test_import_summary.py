@@ -1,10 +1,10 @@
 """The summary of an import names each guest that is left out."""
 
 from qlop.cli.commands.ownership.import_ import summary_lines
-from qlop.cycle.controller.importing.import_files import Import
 from qlop.manifest.export.write_manifests import Skipped
 from qlop.model.reading import Unknown
 from qlop.model.text.line import plain
+from qlop.write_back.importing.import_files import Import
 from tests.reporting.render import worlds
 
 

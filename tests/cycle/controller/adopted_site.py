@@ -11,13 +11,13 @@ from pvesim.accidents.commands import do
 from pvesim.cluster import Cluster
 from pvesim.cluster_spec import DEFAULT_TOKEN, GuestSpec, hospital
 from qlop.adapters.journal.memory import MemoryJournal
-from qlop.cycle.controller.background import in_background
 from qlop.cycle.controller.cycle import CycleResult
 from qlop.cycle.observer.cluster.crash_watch import CrashWatch
 from qlop.model.ids import VmId
 from qlop.model.orders.orders import Adopt, Head
 from qlop.model.status.event import Event, EventKind
 from qlop.ports import Json, PveCall
+from qlop.upkeep.background import in_background
 from tests.local_manifests import Manifests
 from tests.manifest.trees import cluster, service, tree
 from tests.simulated.api import InProcessApi

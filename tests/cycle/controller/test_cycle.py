@@ -6,7 +6,6 @@ from datetime import timedelta
 import pytest
 
 from qlop.adapters.pve.reads.limits import WantedReads
-from qlop.cycle.controller.prediction.preview import problem_of
 from qlop.model.action import expect
 from qlop.model.action.verb import Verb
 from qlop.model.desired.state import Snapshots
@@ -21,6 +20,7 @@ from qlop.model.plan.questions import FIRST, Questions
 from qlop.model.reading import Known, Unknown
 from qlop.model.status.event import EventKind
 from qlop.model.verdict import Converged, Held, Hold
+from qlop.prediction.preview import problem_of
 from qlop.sources.tree_process import hanging
 from tests import builders as b
 from tests.cycle.controller.fake_parts import Setup

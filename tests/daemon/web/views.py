@@ -4,7 +4,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
 
-from qlop.cycle.controller import restore_orders
 from qlop.cycle.controller.cycle import CycleResult
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.desired.offer import Consent, Offer
@@ -19,6 +18,7 @@ from qlop.model.plan.preview import Preview, Review
 from qlop.model.reading import Known, Unknown
 from qlop.model.status.view import OfferedRestore, View
 from qlop.ports import PortError
+from qlop.recovery import restore_orders
 from tests.reporting.render import worlds
 
 VIEW = View(

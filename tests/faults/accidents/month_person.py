@@ -17,14 +17,8 @@ from qlop.cli.recovery.follow_site import ORDERED_FOR
 from qlop.cycle.command_rules.answers import is_answered
 from qlop.cycle.controller import ended_acceptance
 from qlop.cycle.controller.cycle import CycleResult, CycleRunner
-from qlop.cycle.controller.failback import failback_plan
 from qlop.cycle.controller.input_builder import InputBuilder
 from qlop.cycle.controller.order_watch import OrderWatch
-from qlop.cycle.controller.prediction.preview import problem_of
-from qlop.cycle.controller.site_restore import refusals, review, root_work, site_orders
-from qlop.cycle.controller.site_restore.node_plan import NodePlan
-from qlop.cycle.controller.site_restore.shown_work import ShownWork
-from qlop.cycle.controller.site_restore.site_plan import Wishes
 from qlop.cycle.observer.health.monitor import HealthMonitor
 from qlop.cycle.observer.observer import Observer
 from qlop.model.action.action_id import approval_key
@@ -35,6 +29,12 @@ from qlop.model.orders.orders import Approve, Head, approval_id
 from qlop.model.plan import relocation
 from qlop.model.plan.failback import Failback
 from qlop.model.plan.questions import Questions
+from qlop.prediction.preview import problem_of
+from qlop.recovery.failback import failback_plan
+from qlop.recovery.site_restore import refusals, review, root_work, site_orders
+from qlop.recovery.site_restore.node_plan import NodePlan
+from qlop.recovery.site_restore.shown_work import ShownWork
+from qlop.recovery.site_restore.site_plan import Wishes
 from qlop.reporting.render import failback_block, move_block, site_progress
 from qlop.reporting.telemetry.clock import SystemIds
 from qlop.rules.builder.plan_builder import PlanBuilder

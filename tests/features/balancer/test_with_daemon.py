@@ -9,13 +9,13 @@ import pytest
 from pvesim.core.software import Unit
 from pvesim.guests import units
 from qlop.cycle.controller.fleet_member import Soak
-from qlop.cycle.controller.prediction.lookahead import look_ahead
 from qlop.features.balancer.show.in_daemon import GAUGES
 from qlop.model.action.action import WriteFile
 from qlop.model.desired.commit import Commit
 from qlop.model.features.balancer import CONFIG_FILE
 from qlop.model.history.folds.fold import folding_of
 from qlop.model.status.down import outages
+from qlop.prediction.lookahead import look_ahead
 from tests.features.balancer.manifests import BASE, SINGLE
 from tests.features.firewall.clinic import manifests, running
 

@@ -5,7 +5,6 @@ from itertools import pairwise
 
 import pytest
 
-from qlop.cycle.controller.prediction.lookahead import look_ahead
 from qlop.cycle.safety.audit import checked
 from qlop.features.firewall.plan import security_group
 from qlop.model.action.verb import Verb
@@ -36,6 +35,7 @@ from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Absent, Known, Unknown
 from qlop.model.subject import access_of
 from qlop.model.verdict import Hold
+from qlop.prediction.lookahead import look_ahead
 from tests import builders as b
 from tests.cycle.planner import planning
 from tests.features.files.plan.test_guest_files import read

@@ -11,7 +11,6 @@ from pvesim.cluster import Cluster
 from pvesim.cluster_spec import GuestSpec
 from pvesim.guests import files
 from qlop.adapters.state.store import StateStore
-from qlop.cycle.controller.background import in_background
 from qlop.features.gateways.run.gateway_watch import GatewayTrail, GatewayWatch
 from qlop.features.gateways.show import vpn
 from qlop.model.features.gateways import GatewayEvent
@@ -22,6 +21,7 @@ from qlop.model.text.line import plain
 from qlop.model.verdict import Converged
 from qlop.reporting.audit_trail.writer import Trail
 from qlop.reporting.problems.ends import Evidence
+from qlop.upkeep.background import in_background
 from tests.e2e import served
 from tests.features.gateways.examples import UNREAD, WITH_REMOVED_PEER, audit_trail, vpn_with
 from tests.manifest import trees

@@ -8,10 +8,10 @@ from datetime import timedelta
 import pytest
 
 from qlop.cli.applying import plan_file
-from qlop.cycle.controller.prediction.lookahead import look_ahead
 from qlop.model.action.verb import verb_of
 from qlop.model.history.folds.fold import folding_of
 from qlop.model.text.json_value import json_value
+from qlop.prediction.lookahead import look_ahead
 from qlop.reporting.render.explanation import explanations_of
 from qlop.reporting.render.page import guests, overview
 from qlop.reporting.render.status import status

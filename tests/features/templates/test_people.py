@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from qlop.cycle.controller.importing.import_selection import Choice, select
 from qlop.manifest.load import load
+from qlop.write_back.importing.import_selection import Choice, select
 from tests.features.templates.site import BASE, CHANGED, CLUSTER, OTHER, SINGLE, on_site
 from tests.manifest import trees
 from tests.scenarios import stage as scenarios

@@ -25,13 +25,13 @@ from qlop.adapters.pve.http.endpoints import Endpoints
 from qlop.cli import main, options
 from qlop.cli.printing import terminal
 from qlop.cycle.controller.cycle import CycleResult
-from qlop.cycle.controller.lease.cluster_lease import ClusterLease
 from qlop.cycle.controller.manifests.cached import CachedManifests
 from qlop.cycle.observer.health.network import NetworkProber
 from qlop.daemon.wiring import assembly, for_commands, manifest_sources
 from qlop.reporting.telemetry import log
 from qlop.reporting.telemetry.clock import SystemClock, SystemIds
 from qlop.sources import files, tree_process
+from qlop.upkeep.lease.cluster_lease import ClusterLease
 from tests.laws.blindness.blind_api import BlindApi, Fault
 from tests.local_manifests import Manifests
 from tests.scenarios import setup_token
@@ -223,7 +223,7 @@ _EDGES = {
 _WITH_EDGES = (
     "qlop.cli.",
     "qlop.daemon.wiring.",
-    "qlop.cycle.controller.early_warnings.",
+    "qlop.upkeep.early_warnings.",
     "qlop.cycle.observer.health.confined",
 )
 _CLOCKS = {"datetime": datetime, "time": time}

@@ -15,7 +15,6 @@ from qlop.adapters.system import workers
 from qlop.cycle.controller import cycle_records
 from qlop.cycle.controller.cycle import CycleRunner
 from qlop.cycle.controller.git.git_watch import GitWatch
-from qlop.cycle.controller.lease.cluster_lease import ClusterLease
 from qlop.cycle.controller.open_problems import OpenProblems
 from qlop.cycle.controller.uptime_file import UptimeFile
 from qlop.cycle.executor.sender import Sender
@@ -25,6 +24,7 @@ from qlop.cycle.planner import planner
 from qlop.reporting.notify import destination
 from qlop.reporting.notify.notifier import Notifier
 from qlop.reporting.telemetry.bug_log import BugLog
+from qlop.upkeep.lease.cluster_lease import ClusterLease
 from qlop.watch.oversight.run.agents import AgentWatch
 from tests.guides.desk import _without_time
 from tests.laws.bugs import story

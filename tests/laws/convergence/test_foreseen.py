@@ -5,14 +5,14 @@ from dataclasses import replace
 
 from qlop.adapters.journal.ledger import Ledger
 from qlop.adapters.journal.memory import MemoryJournal
-from qlop.cycle.controller.prediction.agreed_actions import agreed_action, placement_in
-from qlop.cycle.controller.prediction.lookahead import look_ahead
 from qlop.cycle.planner import planner
 from qlop.model.guest.owner_mark import signed_description
 from qlop.model.ids import GuestName, NodeName
 from qlop.model.observed.state import GuestConfig
 from qlop.model.plan.plan import PlannedAction
 from qlop.model.reading import Known
+from qlop.prediction.agreed_actions import agreed_action, placement_in
+from qlop.prediction.lookahead import look_ahead
 from qlop.reporting.descriptions.action import action_text
 from qlop.reporting.render.plan import action_document
 from tests.laws.support.shared_worlds import for_all

@@ -2,11 +2,11 @@
 
 import re
 
-from qlop.cycle.controller import guest_in_use, restore_orders
 from qlop.cycle.controller.cycle import CycleResult
 from qlop.model.messages.command_error import CommandError
 from qlop.model.status.status import BEFORE_FIRST_CYCLE
 from qlop.model.verdict import held_in
+from qlop.recovery import guest_in_use, restore_orders
 from tests.laws.support.shared_worlds import PlannedWorld, for_all
 from tests.strategies.worlds import worlds
 

@@ -6,7 +6,6 @@ from datetime import timedelta
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from qlop.cycle.controller.prediction import predicted_effect
 from qlop.cycle.planner import planner
 from qlop.cycle.safety.audit import audit
 from qlop.model.action.action import DeleteBackup, EditObject, RemoveObject
@@ -18,6 +17,7 @@ from qlop.model.ids import VmId
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known, Unknown
 from qlop.model.subject import SubjectKind
+from qlop.prediction import predicted_effect
 from tests import builders as b
 from tests.features.backups.plan.test_backup_jobs import DAILY, FOREIGN, KEEPS_ALL, OPTIONS, source
 

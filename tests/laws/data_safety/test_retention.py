@@ -6,7 +6,6 @@ from datetime import datetime, timedelta
 from hypothesis import given
 from hypothesis import strategies as st
 
-from qlop.cycle.controller.prediction import predicted_effect
 from qlop.cycle.planner import planner
 from qlop.cycle.safety.audit import audit
 from qlop.model.action.action import DeleteBackup
@@ -18,6 +17,7 @@ from qlop.model.history.records import History
 from qlop.model.reading import Known
 from qlop.model.subject import SubjectKind
 from qlop.model.times.schedule import parse_schedule, pve_calendar_event
+from qlop.prediction import predicted_effect
 from qlop.rules.builder.schedule_times import next_due
 from tests import builders as b
 from tests.features.backups.plan.retention.approved import approved

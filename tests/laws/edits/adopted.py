@@ -8,10 +8,10 @@ import yaml
 from pvesim import cluster_spec
 from pvesim.cluster import Cluster
 from pvesim.cluster_spec import ClusterSpec
-from qlop.cycle.controller.importing import import_files
-from qlop.cycle.controller.importing.import_selection import Choice
 from qlop.manifest.load import load
 from qlop.model.ids import ClusterName
+from qlop.write_back.importing import import_files
+from qlop.write_back.importing.import_selection import Choice
 from tests.laws.edits import manifests
 from tests.laws.edits.daemon import Daemon
 from tests.laws.edits.manifests import Spec

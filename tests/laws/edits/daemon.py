@@ -9,7 +9,6 @@ from pvesim.cluster import Cluster
 from pvesim.cluster_spec import DEFAULT_TOKEN
 from qlop.adapters.journal.ledger import Ledger
 from qlop.cycle.controller.cycle import CycleResult
-from qlop.cycle.controller.prediction import preview
 from qlop.cycle.executor.executor import BUG
 from qlop.model.desired.state import Desired
 from qlop.model.history.past import Past
@@ -18,6 +17,7 @@ from qlop.model.plan.preview import Preview, Review
 from qlop.model.status.event import Event
 from qlop.model.verdict import Hold, held_in
 from qlop.ports import Json, PveCall
+from qlop.prediction import preview
 from qlop.reporting.telemetry.clock import SystemIds
 from tests.adapters.journal.memory_order_book import MemoryOrderBook
 from tests.laws.support.closed_loop import LASTING, PASSING, GivenManifests

@@ -23,10 +23,10 @@ from pvesim.accidents import colleague
 from pvesim.accidents.colleague import Step
 from pvesim.core.state import Guest, Kind
 from pvesim.messages import ApiError
-from qlop.cycle.controller.keep.live_guest import live_guest
-from qlop.cycle.controller.keep.patch import patch_for
 from qlop.model.desired.patch import Patch, Wishes
 from qlop.model.verdict import Converged
+from qlop.write_back.keep.live_guest import live_guest
+from qlop.write_back.keep.patch import patch_for
 from tests.laws.edits import cluster, drawing, facts, manifests, steps
 from tests.laws.edits.oracles import LawError
 from tests.laws.edits.site import STARTS, Site, first_manifest

@@ -5,11 +5,11 @@ from functools import cache
 
 import pytest
 
-from qlop.cycle.controller.prediction import key_effects, preview
 from qlop.manifest.load import Loaded, load
 from qlop.model.desired.state import Desired
 from qlop.model.history.past import Past
 from qlop.model.text.line import plain
+from qlop.prediction import key_effects, preview
 from qlop.reporting.render.preview import preview_document, preview_lines
 from tests import builders as b
 from tests.cycle.controller.fake_parts import Setup

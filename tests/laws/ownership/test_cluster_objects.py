@@ -6,7 +6,6 @@ from dataclasses import replace
 from hypothesis import given
 from hypothesis import strategies as st
 
-from qlop.cycle.controller.prediction import predicted_effect
 from qlop.cycle.planner import planner
 from qlop.cycle.safety.audit import audit
 from qlop.model.action.action import AddObject, RemoveObject
@@ -21,6 +20,7 @@ from qlop.model.messages.finding import Origin
 from qlop.model.plan.plan import PlanInput
 from qlop.model.reading import Known
 from qlop.model.subject import Subject, SubjectKind
+from qlop.prediction import predicted_effect
 from tests import builders as b
 
 POOL = SubjectKind.POOL

@@ -15,10 +15,7 @@ from pvesim.backup import archives
 from pvesim.cluster import Cluster
 from pvesim.core.state import Guest, Saved, Volume
 from pvesim.storage import volumes
-from qlop.cycle.controller import restore_orders
 from qlop.cycle.controller.cycle import CycleResult
-from qlop.cycle.controller.site_restore import refusals, site_orders
-from qlop.cycle.controller.site_restore.site_plan import SitePlan, Wishes
 from qlop.model.action.action_id import approval_key
 from qlop.model.history.folds.fold import fold
 from qlop.model.messages.command_error import CommandError
@@ -27,6 +24,9 @@ from qlop.model.plan.site_restore import Way
 from qlop.model.times.local_time import parse_typed
 from qlop.model.verdict import Held, Hold, held_in
 from qlop.ports import PveCall
+from qlop.recovery import restore_orders
+from qlop.recovery.site_restore import refusals, site_orders
+from qlop.recovery.site_restore.site_plan import SitePlan, Wishes
 from tests.adapters.journal.memory_order_book import MemoryOrderBook
 from tests.laws.support.data_manifest import WEB, Manifest, desired_of
 from tests.laws.support.data_record import FOREIGN, DataRecord, name_in, volume_of, with_name

@@ -16,7 +16,6 @@ from pvesim.accidents import commands
 from pvesim.core.state import Guest
 from pvesim.messages import ScriptError
 from qlop.cycle.command_rules.answers import is_answered
-from qlop.cycle.controller import restore_orders
 from qlop.cycle.controller.cycle import CycleResult
 from qlop.model.desired.state import Desired
 from qlop.model.history.records import JournalRecord
@@ -25,6 +24,7 @@ from qlop.model.orders.orders import Head, Order
 from qlop.model.plan.questions import Questions
 from qlop.model.verdict import Held, held_in
 from qlop.ports import PveCall
+from qlop.recovery import restore_orders
 from tests.laws.support.closed_loop import GivenManifests, Simulation
 from tests.scenarios.invariants import Invariants
 from tests.simulated.api import InProcessApi

@@ -12,7 +12,6 @@ from typing import override
 
 from qlop.cli.printing.terminal import CommandError
 from qlop.cycle.command_rules import renaming
-from qlop.cycle.controller import restore_orders
 from qlop.manifest.load import load
 from qlop.model.action.action_id import approval_key
 from qlop.model.desired.state import Desired
@@ -20,6 +19,7 @@ from qlop.model.ids import GuestName, OrderId, ServiceName
 from qlop.model.orders.orders import Approve, Restore, Revoke, UndoRestore, approval_id
 from qlop.model.verdict import Held, Hold
 from qlop.ports import Method, PveCall
+from qlop.recovery import restore_orders
 from qlop.rules.builder.plan_builder import PlanBuilder
 from tests.laws.support.operated_site import COMMAND, FIRST, OperatedSite
 from tests.manifest import trees

@@ -9,7 +9,6 @@ import pytest
 
 from qlop.adapters.settings.reporting import NotifySettings
 from qlop.adapters.state.store import StateStore
-from qlop.cycle.controller.background import in_background
 from qlop.model.features.backups import BackupState, BackupStatus
 from qlop.model.features.dumps import DumpStatus
 from qlop.model.features.restore_tests import RESTORE_TEST_FAILED
@@ -29,6 +28,7 @@ from qlop.reporting.notify.destination import Destination
 from qlop.reporting.notify.message import Message, Sender, compose
 from qlop.reporting.notify.notifier import Notifier
 from qlop.reporting.notify.outbox import Told
+from qlop.upkeep.background import in_background
 from tests.model.status.test_needs import timed
 from tests.model.status.test_outage import RUNNING, STOPPED
 from tests.reporting.render.worlds import DB, NOW, REBOOT, stored_dump

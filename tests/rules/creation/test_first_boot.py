@@ -6,12 +6,12 @@ from hashlib import sha256
 import pytest
 
 from pvesim.guests import power
-from qlop.cycle.controller.prediction.agreed_actions import agreed_action
-from qlop.cycle.controller.prediction.lookahead import look_ahead
 from qlop.cycle.planner import planner
 from qlop.model.history.folds.fold import folding_of
 from qlop.model.status.down import outages
 from qlop.model.verdict import held_in
+from qlop.prediction.agreed_actions import agreed_action
+from qlop.prediction.lookahead import look_ahead
 from qlop.reporting.render.plan import action_document
 from tests.scenarios import stage, story
 from tests.scenarios.story import Expectation, Step

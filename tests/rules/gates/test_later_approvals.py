@@ -6,7 +6,6 @@ from datetime import timedelta
 import pytest
 
 from qlop.cycle.command_rules import order_check
-from qlop.cycle.controller.prediction import foresight
 from qlop.cycle.planner import planner
 from qlop.model.action.action_id import approval_key
 from qlop.model.guest.impact import Impact
@@ -15,6 +14,7 @@ from qlop.model.orders.active_orders import orders_of
 from qlop.model.orders.orders import NEVER, Approve
 from qlop.model.plan import reach
 from qlop.model.plan.plan import PlannedObject
+from qlop.prediction import foresight
 from qlop.rules.gates import later_approvals
 from tests import builders as b
 

@@ -5,8 +5,6 @@ from typing import Any
 
 import pytest
 
-from qlop.cycle.controller.prediction import predicted_effect
-from qlop.cycle.controller.prediction.agreed_actions import placement_in
 from qlop.cycle.executor.intent import intended_for
 from qlop.model.action.action import CloneGuest, MigrateGuest, StartGuest
 from qlop.model.action.traits import destination
@@ -19,6 +17,8 @@ from qlop.model.observed.state import Observed
 from qlop.model.plan.plan import Plan, PlannedAction
 from qlop.model.units import GIB
 from qlop.model.verdict import Hold
+from qlop.prediction import predicted_effect
+from qlop.prediction.agreed_actions import placement_in
 from qlop.reporting.render.plan import action_document
 from tests import builders as b
 from tests.cycle.planner import planning

@@ -21,10 +21,10 @@ from pvesim.cluster_spec import (
     root,
 )
 from qlop.adapters.journal.memory import MemoryJournal
-from qlop.cycle.controller.background import in_background
-from qlop.cycle.controller.site_restore.rehearsal import rehearse
 from qlop.model.ids import VmId
 from qlop.model.status.event import Event
+from qlop.recovery.site_restore.rehearsal import rehearse
+from qlop.upkeep.background import in_background
 from qlop.watch.risks.run.kept_rehearsal import Rehearse
 from tests.local_manifests import Manifests
 from tests.manifest.trees import service, tree

@@ -5,10 +5,10 @@ from dataclasses import replace
 
 import pytest
 
-from qlop.cycle.controller.site_restore.rehearsal import rehearse
 from qlop.model.features.risks import Loss
 from qlop.model.reading import Known
 from qlop.model.status.event import EventKind
+from qlop.recovery.site_restore.rehearsal import rehearse
 from qlop.watch.risks.run.kept_rehearsal import SMALL_SITE, KeptRehearsal, at_once
 from tests import virtual_time
 from tests.watch.risks.large_site import FIRST, LargeSite, large_spec

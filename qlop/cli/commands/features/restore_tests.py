@@ -17,7 +17,6 @@ from qlop.cli.printing import terminal
 from qlop.cli.printing.terminal import CommandError
 from qlop.cli.recovery import chosen_backup, follow_order
 from qlop.cli.recovery.dumps import dump_tasks
-from qlop.cycle.controller import restore_orders
 from qlop.features.restore_tests.plan import try_commit
 from qlop.features.restore_tests.show import restore_report
 from qlop.manifest.load import load
@@ -27,6 +26,7 @@ from qlop.model.features.dumps import VerifyRequest
 from qlop.model.guest.purpose import Purpose, Recovery
 from qlop.model.ids import GuestName
 from qlop.model.orders.orders import DeleteCopy
+from qlop.recovery import restore_orders
 from qlop.reporting.render.finding import findings_lines
 
 # ``qlop restore-test NAME``: test whether a guest can be restored. ``report`` shows the results.

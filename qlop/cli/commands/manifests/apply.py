@@ -20,7 +20,6 @@ from qlop.cli.own_reads.read_cluster import observe
 from qlop.cli.printing import terminal
 from qlop.cli.printing.progress import Progress
 from qlop.cycle.controller.cycle import CycleResult
-from qlop.cycle.controller.prediction.preview import outcomes_in
 from qlop.daemon.wiring import for_commands
 from qlop.daemon.wiring.components import Components
 from qlop.model.ids import GuestName
@@ -31,6 +30,7 @@ from qlop.model.status.waits import need_in
 from qlop.model.text.json_value import json_value
 from qlop.model.text.line import Line, Span, Tone, line
 from qlop.model.verdict import held_in
+from qlop.prediction.preview import outcomes_in
 from qlop.reporting.render.finding import findings_lines
 from qlop.reporting.render.outcomes import counts_text, outcome_lines, warnings_in
 from qlop.reporting.render.plan import NEED_WORDS

@@ -177,7 +177,7 @@ def _cluster_file(loaded: Loaded, offer: Offer, *, may_write: bool) -> dict[str,
 
     if write_manifests.cluster_name(loaded):
         return {}
-    from qlop.cycle.controller.importing.import_files import CLUSTER_FILE  # It loads the planner.
+    from qlop.write_back.importing.import_files import CLUSTER_FILE  # It loads the planner.
 
     name = ClusterName(offer.name.lower() or DEFAULT_CLUSTER)
     text = write_manifests.cluster_text(name, offer.observed, may_write=may_write)

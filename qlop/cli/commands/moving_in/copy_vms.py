@@ -22,7 +22,6 @@ from qlop.cli.order_options import OrderOptions
 from qlop.cli.own_reads import read_cluster
 from qlop.cli.printing.terminal import CommandError
 from qlop.cycle.controller.cycle import CycleResult
-from qlop.cycle.controller.prediction.preview import problem_of
 from qlop.model.ids import StorageId, VmId
 from qlop.model.plan.questions import Questions
 from qlop.model.value_class import value_class
@@ -30,6 +29,7 @@ from qlop.moving_in import vm_copy, vm_plan
 from qlop.moving_in.failure import CopyError
 from qlop.moving_in.vm_copy import AT_ONCE, VmCopies
 from qlop.moving_in.vm_plan import VmRecord, VmRequest, VmStep
+from qlop.prediction.preview import problem_of
 from qlop.reporting.audit_trail.recorded_api import RecordedApi
 from qlop.reporting.audit_trail.writer import Trail
 from qlop.reporting.telemetry.clock import SystemClock, SystemIds

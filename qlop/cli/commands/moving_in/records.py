@@ -11,9 +11,9 @@ from qlop.adapters.settings.settings import Settings
 from qlop.cli import order_options
 from qlop.cli.printing.terminal import CommandError
 from qlop.cli.setup import files
-from qlop.cycle.controller.lease.file_lease import FileLease
 from qlop.model.text.json_value import json_value
 from qlop.reporting.audit_trail.writer import Trail
+from qlop.upkeep.lease.file_lease import FileLease
 
 BYTES_MAX = 16 * 1024**2
 

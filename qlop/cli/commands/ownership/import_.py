@@ -20,10 +20,6 @@ from qlop.cli.ownership import existing, import_changes
 from qlop.cli.printing import status_line, terminal
 from qlop.cli.printing.terminal import CommandError
 from qlop.cycle.command_rules import adopting
-from qlop.cycle.controller.importing import import_files, import_selection
-from qlop.cycle.controller.importing.import_files import Grouping, Import
-from qlop.cycle.controller.importing.import_selection import Choice
-from qlop.cycle.controller.keep.choice import managed_guest, resolved
 from qlop.cycle.observer.observer import Observer
 from qlop.daemon.wiring import reading
 from qlop.features.discovery.run.listed import loaded_from
@@ -46,6 +42,10 @@ from qlop.model.units import counted
 from qlop.model.value_class import value_class
 from qlop.reporting.render.finding import findings_lines
 from qlop.reporting.render.preview import adoption_document, adoption_lines
+from qlop.write_back.importing import import_files, import_selection
+from qlop.write_back.importing.import_files import Grouping, Import
+from qlop.write_back.importing.import_selection import Choice
+from qlop.write_back.keep.choice import managed_guest, resolved
 
 OBSERVATIONS_MAX = 3
 """Later observations contain lost answers, and the results of actions that ended meanwhile."""
@@ -287,7 +287,7 @@ def _checked(tree: SourceTree, profiles: Iterable[str]) -> SourceTree:
 def _refuse_managed(settings: Settings, name: str) -> None:
     """Raise ``CommandError`` if a person means a guest that has a manifest."""
     from qlop.cli.own_reads import read_cluster
-    from qlop.cycle.controller.prediction.preview import problem_of
+    from qlop.prediction.preview import problem_of
 
     result, _ = read_cluster.read(settings, names=[name])
     if result.inputs is None or result.plan is None or not result.status.quorate:

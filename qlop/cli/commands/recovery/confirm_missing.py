@@ -18,9 +18,9 @@ from qlop.cli.printing.terminal import CommandError
 from qlop.cli.recovery import journal_record
 from qlop.cycle.command_rules import missing_list
 from qlop.cycle.controller.cycle import CycleResult
-from qlop.cycle.controller.prediction.preview import problem_of
 from qlop.model.orders.orders import ConfirmMissing
 from qlop.model.plan.questions import Questions
+from qlop.prediction.preview import problem_of
 
 CONFIRMED_FOR = timedelta(hours=1)
 """How long the daemon may take to read the order. The journal then keeps it permanently."""

@@ -18,10 +18,6 @@ from qlop.cli.printing.terminal import CommandError
 from qlop.cli.recovery import node_reading
 from qlop.cli.recovery.follow_order import INTERRUPTED
 from qlop.cycle.controller.cycle import CycleResult
-from qlop.cycle.controller.failback import failback_plan
-from qlop.cycle.controller.failback.failback_plan import Wishes
-from qlop.cycle.controller.failback.progress import Progress
-from qlop.cycle.controller.prediction.preview import problem_of
 from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName, VmId
 from qlop.model.messages.labels import Labels
@@ -32,6 +28,10 @@ from qlop.model.plan.relocation import BLOCK_LASTS
 from qlop.model.text.json_value import Plain
 from qlop.model.text.line import Span, Tone, line
 from qlop.model.value_class import value_class
+from qlop.prediction.preview import problem_of
+from qlop.recovery.failback import failback_plan
+from qlop.recovery.failback.failback_plan import Wishes
+from qlop.recovery.failback.progress import Progress
 from qlop.reporting import tty
 from qlop.reporting.render import failback_block
 from qlop.reporting.render.failback import guest_document, plan_lines

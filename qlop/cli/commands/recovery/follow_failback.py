@@ -13,7 +13,6 @@ from qlop.cli.commands.features.drain.progress import Consent
 from qlop.cli.own_reads import own_cycles
 from qlop.cli.printing import terminal
 from qlop.cycle.controller.cycle import CycleResult
-from qlop.cycle.controller.failback.progress import Progress, shown_part
 from qlop.daemon.wiring import for_commands
 from qlop.model.action.action_id import approval_key
 from qlop.model.features.drain import DrainState, NodeDrain
@@ -22,6 +21,7 @@ from qlop.model.messages.labels import Labels
 from qlop.model.plan.failback import Failback
 from qlop.model.plan.relocation import BLOCK_LASTS
 from qlop.model.verdict import Hold
+from qlop.recovery.failback.progress import Progress, shown_part
 
 POLL_S: Final = 15.0
 """Each look reads the whole cluster."""

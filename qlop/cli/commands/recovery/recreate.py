@@ -14,14 +14,14 @@ from qlop.cli.printing.terminal import CommandError
 from qlop.cli.recovery import follow_order, journal_record
 from qlop.cycle.command_rules import new_identity
 from qlop.cycle.command_rules.missing import disappearance, loss_by_recreation, missing_guests
-from qlop.cycle.controller import restore_orders
 from qlop.cycle.controller.cycle import CycleResult
-from qlop.cycle.controller.prediction.preview import problem_of
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import GuestName
 from qlop.model.orders.orders import Recreate, Restore
 from qlop.model.text.line import Span, Tone, line
 from qlop.model.verdict import Held, held_in
+from qlop.prediction.preview import problem_of
+from qlop.recovery import restore_orders
 
 ORDERED_FOR = timedelta(hours=1)
 """If the creation fails for that long (no memory, no template), it needs a new order."""

@@ -18,9 +18,7 @@ from qlop.cli.printing.terminal import CommandError
 from qlop.cli.recovery import chosen_backup, follow_order, running_copy
 from qlop.cli.recovery.dumps import guest_dumps
 from qlop.cycle.command_rules import missing, new_identity
-from qlop.cycle.controller import guest_in_use, restore_orders
 from qlop.cycle.controller.cycle import CycleResult
-from qlop.cycle.controller.restore_orders import Ignored
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.purpose import Purpose
 from qlop.model.ids import GuestName, VmId
@@ -31,6 +29,8 @@ from qlop.model.text.duration import age_text
 from qlop.model.text.line import Span, Tone, line
 from qlop.model.times.local_time import utc_text
 from qlop.model.value_class import value_class
+from qlop.recovery import guest_in_use, restore_orders
+from qlop.recovery.restore_orders import Ignored
 
 ORDERED_FOR = timedelta(days=1)
 """If the restore fails for that long (no space, no node), it needs a new order."""

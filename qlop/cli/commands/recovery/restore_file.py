@@ -20,7 +20,6 @@ from qlop.cli.recovery.single_files import fetch, locate, other_storage, show, s
 from qlop.cli.recovery.single_files.request import ROOT, Request
 from qlop.cli.recovery.single_files.saved_tree import IncompleteError, SavedTree, ask
 from qlop.cycle.command_rules import damaged
-from qlop.cycle.controller.restore_orders import Ignored
 from qlop.daemon.wiring.reading import open_api
 from qlop.model.archives.archives import kind_of
 from qlop.model.guest.guest import GuestKind
@@ -29,6 +28,7 @@ from qlop.model.text.json_value import Document, json_value
 from qlop.model.text.line import Span, Tone, line
 from qlop.model.value_class import value_class
 from qlop.ports import ErrorKind, PortError
+from qlop.recovery.restore_orders import Ignored
 
 _AGAIN = (
     "Run the command again. If it fails again, the backup may be damaged: choose another one"

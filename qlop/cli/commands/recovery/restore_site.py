@@ -16,11 +16,6 @@ from qlop.cli.recovery import dead_node, follow_site, named_guests, node_reading
 from qlop.cli.recovery.dumps import verified_dumps
 from qlop.cli.recovery.follow_order import INTERRUPTED
 from qlop.cycle.controller.cycle import CycleResult
-from qlop.cycle.controller.prediction.preview import problem_of
-from qlop.cycle.controller.site_restore import duration, refusals, review, root_work, site_orders
-from qlop.cycle.controller.site_restore.node_plan import NodePlan, plan_for
-from qlop.cycle.controller.site_restore.shown_work import ShownWork
-from qlop.cycle.controller.site_restore.site_plan import SitePlan, Wishes
 from qlop.cycle.observer.health.confined import network_prober
 from qlop.model.ids import NodeName
 from qlop.model.messages.labels import Labels
@@ -29,6 +24,11 @@ from qlop.model.plan.site_restore import Way
 from qlop.model.text.json_value import Plain, json_value
 from qlop.model.text.line import Line, Span, Tone, line, table
 from qlop.model.value_class import value_class
+from qlop.prediction.preview import problem_of
+from qlop.recovery.site_restore import duration, refusals, review, root_work, site_orders
+from qlop.recovery.site_restore.node_plan import NodePlan, plan_for
+from qlop.recovery.site_restore.shown_work import ShownWork
+from qlop.recovery.site_restore.site_plan import SitePlan, Wishes
 from qlop.reporting import tty
 from qlop.reporting.render import site_restore
 from qlop.reporting.render.order_progress import Stage

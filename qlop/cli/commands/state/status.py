@@ -124,9 +124,9 @@ def _status_now(
 ) -> tuple[DaemonReply, int]:
     """Read the cluster, and return its status and the exit code."""
     from qlop.cli.own_reads import read_cluster, without_daemon
-    from qlop.cycle.controller.prediction.preview import problem_of
     from qlop.daemon.web import status_query
     from qlop.model.guest.health import Condition
+    from qlop.prediction.preview import problem_of
 
     result = read_cluster.read_status(
         options.settings_of(config, overrides), with_snapshots=is_whole or as_json

@@ -8,7 +8,6 @@ from qlop.cli import arguments, options
 from qlop.cli.order_options import OrderOptions
 from qlop.cli.printing.terminal import CommandError
 from qlop.cli.recovery.dumps import dump_tasks, verified_dumps
-from qlop.cycle.controller import restore_orders
 from qlop.cycle.controller.cycle import CycleResult
 from qlop.features.dumps.plan import choose, ordered_dump
 from qlop.model.features.dumps import whole_dumps
@@ -16,6 +15,7 @@ from qlop.model.ids import GuestName
 from qlop.model.observed.state import ObservedBackup
 from qlop.model.plan.site_restore import Comeback, Way
 from qlop.model.times.local_time import utc_text
+from qlop.recovery import restore_orders
 from qlop.reporting.render import site_restore
 
 _WHY_NO_SWAP: Final = (

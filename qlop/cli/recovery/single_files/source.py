@@ -27,8 +27,6 @@ from qlop.cli.recovery import chosen_backup
 from qlop.cli.recovery.single_files.saved_tree import ask
 from qlop.cycle.command_rules.damaged import Damaged, is_on_server
 from qlop.cycle.controller.cycle import CycleResult
-from qlop.cycle.controller.prediction.preview import problem_of
-from qlop.cycle.controller.restore_orders import LISTED_MAX, Ignored
 from qlop.model.archives.archives import (
     OF_THE_SYSTEM,
     Archive,
@@ -44,6 +42,8 @@ from qlop.model.text.line import Span, Tone, line
 from qlop.model.times.local_time import utc_text
 from qlop.model.value_class import value_class
 from qlop.ports import PortError
+from qlop.prediction.preview import problem_of
+from qlop.recovery.restore_orders import LISTED_MAX, Ignored
 
 _BACKUP = frozenset({"backup"})
 _HIDDEN = (

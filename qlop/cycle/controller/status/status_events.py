@@ -6,7 +6,6 @@ from dataclasses import replace
 from typing import assert_never
 
 from qlop.cycle.controller import features
-from qlop.cycle.controller.cluster_clock import CODE
 from qlop.model.action.action_id import action_name, approval_key
 from qlop.model.action.traits import Aim, verbs_for
 from qlop.model.action.verb import Verb
@@ -25,6 +24,7 @@ from qlop.model.text.duration import age_text
 from qlop.model.verdict import Act, Converged, Held, Hold, Verdict
 from qlop.reporting.descriptions.order import order_text, subject_of
 from qlop.reporting.render.commit import commit_text
+from qlop.upkeep.cluster_clock import CODE
 
 GIT_FAILED = "git-failed"
 """The code of the finding about a repository that can't be fetched."""

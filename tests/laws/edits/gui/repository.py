@@ -5,14 +5,14 @@ from collections.abc import Awaitable, Callable
 from datetime import timedelta
 from functools import lru_cache
 
-from qlop.cycle.controller.background import in_background
-from qlop.cycle.controller.keep.keeper import Keeper, SlowWork
-from qlop.cycle.controller.keep.patch import patch_for
 from qlop.cycle.planner import planner
 from qlop.manifest.load import load
 from qlop.model.desired.manifest_edit import Editor, ManifestEdit, WriteError
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.desired.state import Desired
+from qlop.upkeep.background import in_background
+from qlop.write_back.keep.keeper import Keeper, SlowWork
+from qlop.write_back.keep.patch import patch_for
 from tests.laws.edits.daemon import Daemon
 from tests.manifest import trees
 from tests.whole_daemon import WholeDaemon

@@ -77,10 +77,10 @@ def _backups_now(config: Path | None, overrides: list[str] | None) -> tuple[Daem
     """Read the cluster, and return the backups and the exit code."""
     from qlop.cli.own_reads import read_guests, without_daemon
     from qlop.cycle.controller.cycle import CycleResult
-    from qlop.cycle.controller.prediction.preview import problem_of
     from qlop.features.backups.show import in_daemon
     from qlop.model.plan.questions import Questions
     from qlop.model.subject import SubjectKind
+    from qlop.prediction.preview import problem_of
 
     def ask(seen: CycleResult) -> Questions:
         is_read = seen.inputs is not None and bool(seen.inputs.observed.storages)

@@ -205,8 +205,8 @@ async def read_with(
         CommandError: if the cluster can't be read completely, or the manifests have errors.
     """
     from qlop.cli.own_reads import read_cluster
-    from qlop.cycle.controller.prediction.preview import problem_of
     from qlop.daemon.wiring import for_commands
+    from qlop.prediction.preview import problem_of
 
     assumed = orders_of(not_revoked([*order_options.active_orders(given), *orders]))
 

@@ -33,11 +33,11 @@ def access(
     from qlop.adapters.pve.http.client import ProxmoxerApi
     from qlop.cli.commands.features.firewall import clients
     from qlop.cli.own_reads import read_cluster
-    from qlop.cycle.controller.prediction.preview import problem_of
     from qlop.features.firewall.show.firewall import access_document, access_lines
     from qlop.model.ids import ServiceName
     from qlop.model.subject import access_of
     from qlop.model.verdict import held_in
+    from qlop.prediction.preview import problem_of
 
     settings = options.settings_of(config, overrides)
     result, _ = read_cluster.read(settings, names=[name])
