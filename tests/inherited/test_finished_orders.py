@@ -8,7 +8,7 @@ import pytest
 
 from qlop.cli import main, options
 from qlop.daemon.web import local_socket
-from qlop.model.orders import long_over
+from qlop.model.history import long_over
 from tests.adapters.journal.test_old_order_book import GUESTS, NIGHTS, SNAPSHOT_1_6
 from tests.inherited.site import adopted
 from tests.inherited.test_tags import tag

@@ -25,12 +25,12 @@ from qlop.features.backups.plan.timed import finished
 from qlop.model.bugs import Hides, contained, judgement
 from qlop.model.desired.state import Desired
 from qlop.model.features.dumps import DumpWork
+from qlop.model.history import long_over
 from qlop.model.history.folds.fold import HistoryFold
 from qlop.model.history.past import Past
 from qlop.model.history.selection import Records
 from qlop.model.ids import VmId
 from qlop.model.messages.finding import Finding
-from qlop.model.orders import long_over
 from qlop.model.orders.orders import Order
 from qlop.model.plan import relocation
 from qlop.model.plan.plan import PlanInput

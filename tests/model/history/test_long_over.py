@@ -5,8 +5,8 @@ from datetime import timedelta
 import pytest
 
 from qlop.cycle.controller.status.failed_orders import SHOWN_FOR
+from qlop.model.history import long_over
 from qlop.model.history.uptime import Heartbeat, Run
-from qlop.model.orders import long_over
 from qlop.model.orders import orders as kind
 from qlop.model.status.silences import REMEMBERED_FOR
 from tests import builders as b
