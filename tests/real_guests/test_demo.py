@@ -33,7 +33,7 @@ def real_demo(home: Path) -> Iterator[dict[str, str]]:
     ):
         try:
             wait_until(
-                lambda: demo.poll() is not None or b"13/13 guests\n" in log.read_bytes(),
+                lambda: demo.poll() is not None or b"13/13 guests match" in log.read_bytes(),
                 within_s=800,
                 why=lambda: log.read_text()[-4000:],
             )
