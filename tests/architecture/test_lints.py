@@ -152,7 +152,6 @@ def test_terminal_decides_only_about_questions_and_the_look():
         "cli/printing/output.py",
         "cli/printing/progress.py",
         "cli/printing/status_line.py",
-        "cli/printing/terminal.py",
         "reporting/telemetry/log.py",
         "reporting/tty.py",
     }
@@ -281,9 +280,6 @@ def test_commands_have_no_parser_for_times_of_their_own():
 
 
 def test_texts_have_one_word_for_a_guest_that_matches():
-    allowed = {
-        "cli/printing/terminal.py": "a line that scripts read",
-        "cli/commands/state/handbook.py": "it is about a file",
-    }
+    allowed = {"cli/commands/state/handbook.py": "it is about a file"}
 
     assert_only(files_with("other word for matches"), allowed, 'say "matches"')

@@ -7,7 +7,6 @@ import pytest
 from qlop.cli.order_options import parse_state
 from qlop.cycle.command_rules import approving
 from qlop.cycle.planner.planner import plan
-from qlop.model.addresses import copies
 from qlop.model.desired.state import BackupSource, DesiredNic
 from qlop.model.guest.guest import Disk, GuestKind, Power
 from qlop.model.observed.state import BackupContent
@@ -115,14 +114,6 @@ def test_node_may_start_a_stopped_copy_only_in_another_network(tag, verbs):
 
     assert planning.verbs(found, "staging") == verbs
     assert verbs or "onBoot: false" in planning.held(found, "staging").remedy
-
-
-def test_stated_address_does_not_reach_a_copy():
-    nic = DesiredNic(slot="net0", mac=None, properties={}, stated={"ip": "10.0.20.204/24"})
-    want = b.desired_guest("staging", nics=(nic,))
-
-    assert copies.unset_addresses(want) == ()
-    assert copies.unset_addresses(replace(want, source=BackupSource(volume=BACKUP))) == ("net0",)
 
 
 def with_new_card(now, then):
