@@ -137,6 +137,18 @@ def test_module_runs_as_a_program() -> None:
     assert (done.returncode, done.stderr) == (0, "")
 
 
+@pytest.mark.slow  # starts a Python
+@pytest.mark.real
+@pytest.mark.timeout(90)
+def test_program_without_arguments_shows_its_commands() -> None:
+    done = subprocess.run(
+        [sys.executable, "-m", "qlop"], capture_output=True, text=True, check=False
+    )
+
+    assert done.returncode == 64
+    assert (done.stdout + done.stderr).startswith("Usage: qlop COMMAND")
+
+
 def test_errors_of_several_tasks_have_a_line_each(capsys: pytest.CaptureFixture[str]) -> None:
     group = ExceptionGroup(
         "tasks",

@@ -9,9 +9,10 @@ from contextlib import suppress
 import pytest
 from pydantic import SecretStr
 
+from qlop.adapters.pve.calls import images
 from qlop.adapters.pve.http import wire
 from qlop.adapters.pve.http.client import WORKERS, ProxmoxerApi
-from qlop.ports import ErrorKind, Method, PortError, PveCall
+from qlop.ports import ErrorKind, Method, PortError, PveCall, Upload
 from tests.adapters.pve.http.https_server import (
     Answer,
     Certificate,
@@ -306,3 +307,16 @@ def test_close_ends_a_running_read(certificate: Certificate):
     ):
         asyncio.run(close_during_read(api))
         never.set()
+
+
+def test_whole_upload_without_an_answer_may_have_arrived(certificate: Certificate):
+    upload = images.upload("pve1", "local:iso/a.iso", Upload(size=1, parts=lambda: [b"a"]))
+
+    with (
+        raw(certificate, received) as authority,
+        client(settings(authority, ca_file=certificate.ca_file)) as api,
+        pytest.raises(PortError) as raised,
+    ):
+        asyncio.run(api.call(upload))
+
+    assert raised.value.kind is ErrorKind.AMBIGUOUS
