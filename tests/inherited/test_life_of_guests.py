@@ -312,7 +312,7 @@ def test_offer_of_a_restore_says_that_it_needs_root(tmp_path):
         now = site.now()
         head = {"id": "x", "at": now, "by": "ani", "reason": "", "until": now + timedelta(hours=1)}
 
-        offer = site._daemon.offer_restore  # noqa: SLF001 - only the page has a route to it
+        offer = site.daemon.control.offer_restore  # Only the page has a route to it
         assert offer(head, "wiki").warnings == ()
         (warning,) = offer(head, "print").warnings
         assert "Sys.Modify" in warning
