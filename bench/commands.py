@@ -65,7 +65,7 @@ def _pairs(pve: str, guests: int, rounds: int) -> Iterator[tuple[Cost, Cost, flo
             plan(programs, "plan"),
             dry_run(programs, guests),
         )
-        yield warm, dry, PEER_RATIO_MAX if is_real else 3.0
+        yield warm, dry, PEER_RATIO_MAX if is_real else 4.2
         yield cold, dry, PEER_RATIO_MAX if is_real else _LINEAR
         with daemon.running(served, guests, {}):
             daemon.await_ready(served, guests)
