@@ -77,7 +77,9 @@ class DaemonControl:
 
     def view(self) -> View:
         """Return the current state of the daemon."""
-        last, parts, now = self._shared.last, self._shared.parts, self._shared.clock.now()
+        last = self._shared.last
+        parts = self._shared.parts
+        now = self._shared.clock.now()
         inputs = last.inputs if last is not None else None
         interval = inputs.desired.cluster.interval if inputs is not None else DEFAULT_INTERVAL
         work = parts.dumps if parts is not None else None
@@ -123,7 +125,8 @@ class DaemonControl:
             self._shared.parts.api.endpoints.answering() if self._shared.parts is not None else {}
         )
         return min(
-            self._shared.settings.api.endpoints, key=lambda one: not answers.get(one.authority)
+            self._shared.settings.api.endpoints,
+            key=lambda endpoint: not answers.get(endpoint.authority),
         ).url
 
     async def give(self, orders: Sequence[Order]) -> None:

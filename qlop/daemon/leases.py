@@ -101,7 +101,8 @@ class Leases:
         while text := awaited():
             if text != self._shared.waits_for:
                 log.warning("standby", waiting_for=text)
-            self._shared.started_at, self._shared.waits_for = self._shared.clock.now(), text
+            self._shared.started_at = self._shared.clock.now()
+            self._shared.waits_for = text
             self._shared.last = self._shared.parts = self._shared.fleet = None
             self._shared.cycle_error = ""
             self._shared.metrics.publish(BEFORE_FIRST_CYCLE, queued=0)
@@ -112,5 +113,6 @@ class Leases:
             except TimeoutError:
                 continue
             return False
-        self._shared.started_at, self._shared.waits_for = self._shared.clock.now(), ""
+        self._shared.started_at = self._shared.clock.now()
+        self._shared.waits_for = ""
         return not self._shared.stopping.is_set()

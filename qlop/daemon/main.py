@@ -269,7 +269,8 @@ class Daemon:
     @asynccontextmanager
     async def _listening(self) -> AsyncIterator[tuple[Listener, Listener]]:
         """Answer requests on the Unix socket and the ports until the context ends."""
-        settings, loop = self.shared.settings, asyncio.get_running_loop()
+        settings = self.shared.settings
+        loop = asyncio.get_running_loop()
         tokens = Tokens(directory=settings.web.tokens, common=settings.web.token, now=loop.time)
         local = server.local_application(
             self.control,

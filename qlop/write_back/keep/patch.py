@@ -95,7 +95,7 @@ class _Keeper:
         self._guest = with_changes(live.replicas[live.name], back)
         self._differing = self._differences(self._want)
         self._with_shutdown = {_ON_BOOT} if self._would_boot(self._chosen()) else set()
-        """The only field that keeping changes in the guest."""
+        """``qlop keep`` changes no other field of the guest in PVE."""
 
     def _differences(self, want: DesiredGuest) -> set[str]:
         found = differences(want, self._guest, self._live.templates)
