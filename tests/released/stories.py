@@ -53,7 +53,7 @@ class Story:
 STORIES: dict[str, Story] = {}
 
 
-def story(*guests: str, since: str = "1.6.0", enter=adopted):
+def story(*guests: str, since: str = "2.0.0", enter=adopted):
     """Register a script, which runs on the inherited site with these guests."""
 
     def register(steps: Callable[[Script], None]) -> None:
@@ -290,7 +290,7 @@ def drain(script: Script) -> None:
     script.look()
 
 
-@story("print", since="1.7.0")
+@story("print")
 def drain_with_a_container(script: Script) -> None:
     for title, line in {
         "nobody allows the restart": "qlop drain pve2 --yes",
@@ -543,3 +543,36 @@ def node_updates(script: Script) -> None:
         site.sleep_through(1200)
         script.monitor()
         script.run("qlop status --json")
+
+
+@story("erp-app", "lis")
+def changes_in_pve(script: Script) -> None:
+    site = script.site
+    script.step("a colleague changes two guests")
+    for name in ("erp-app", "lis"):
+        site.in_gui(name, "PUT", "/config", onboot="0")
+    site.sleep_through(120)
+    script.run("qlop status --json")
+    script.run("qlop import lis")
+    script.run("qlop keep lis --dry-run --json")
+
+    script.step("one change is kept, and one is undone")
+    script.run("qlop keep lis --json")
+    site.push("Keep the change")
+    script.run("qlop undo erp-app --json")
+    site.sleep_through(120)
+    script.run("qlop plan --json")
+    script.look()
+
+
+@story("wiki")
+def later_work(script: Script) -> None:
+    script.step("work is planned for the night")
+    script.run("qlop silence wiki --from 23:00 --for 2h --json")
+    script.run("qlop suspend wiki --from 23:00 --for 2h --json")
+    script.run("qlop status --json")
+
+    script.step("a script does not wait for its backup")
+    script.run("qlop backup wiki --storage nas --no-wait --json")
+    script.site.sleep_through(300)
+    script.look()
