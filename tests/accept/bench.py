@@ -25,6 +25,7 @@ from pathlib import Path
 import pytest
 
 from pvesim import cluster_spec
+from pvesim.cluster import Cluster
 from pvesim.cluster_spec import ClusterSpec, NodeSpec, StorageSpec, Timing
 from pvesim.http import http
 from pvesim.http.server import SimServer
@@ -35,7 +36,6 @@ from pvesim.shell import programs as guest_programs
 from tests.accept import broken_qlop
 from tests.accept.tiny_system import TinySystems
 from tests.e2e import node_shell
-from tests.e2e.served import KeepingCluster
 from tests.sandbox.pacer import Pacer
 from tests.warm_start import programs
 
@@ -109,7 +109,7 @@ class Run:
         return json.loads((self.folder / "result.json").read_text())
 
 
-class _RecordingCluster(KeepingCluster):
+class _RecordingCluster(Cluster):
     def __init__(self, spec: ClusterSpec, now: float) -> None:
         super().__init__(spec, now=now)
         self.writes: list[SimRequest] = []
@@ -294,8 +294,8 @@ def serving(
 ) -> Iterator[Bench]:
     """Yield a bench with root's token. ``broken`` names a rule in ``broken_qlop.py``.
 
-    PVE tells its clients to end a connection after about every second call, and ends an idle one
-    after five seconds. ``keeps_connections`` saves the handshakes that this causes.
+    PVE ends an idle connection after five seconds. ``keeps_connections`` saves the handshakes
+    that this causes.
     """
     with contextlib.ExitStack() as stack:
         sockets = Path(stack.enter_context(tempfile.TemporaryDirectory()))  # a short path
@@ -305,7 +305,6 @@ def serving(
         runner.run(bench.server.start())
         stack.callback(lambda: runner.run(bench.server.stop()))
         additions = stack.enter_context(pytest.MonkeyPatch.context())
-        bench.cluster.keeps_connections = keeps_connections
         if keeps_connections:
             additions.setattr(http, "IDLE_S", 600)
         additions.setitem(guest_programs.ALL, "tiny", bench.tiny.program)

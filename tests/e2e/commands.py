@@ -8,11 +8,12 @@ from pathlib import Path
 
 import pytest
 
+from pvesim.cluster import Cluster
 from pvesim.cluster_spec import ClusterSpec
 from pvesim.http.server import SimServer
 from pvesim.serve import running
 from qlop.cli import main, simulator
-from tests.e2e.served import KeepingCluster, in_this_process
+from tests.e2e.served import in_this_process
 
 
 @contextmanager
@@ -27,7 +28,7 @@ def served_cluster(
     (directory / "qlop.yaml").touch()
     for name in [name for name in os.environ if name.startswith("QLOP_")]:
         monkeypatch.delenv(name)
-    server = SimServer(KeepingCluster(spec, now=time.time()), speed=30, directory=home)
+    server = SimServer(Cluster(spec, now=time.time()), speed=30, directory=home)
     with server.in_background():
         settings = {
             **simulator.environment(running.announce(server, home)),

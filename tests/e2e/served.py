@@ -74,22 +74,7 @@ class Change:
     upid: str
 
 
-class KeepingCluster(Cluster):
-    """A simulated cluster that keeps its connections open.
-
-    PVE tells its clients to end a connection after about every second call, and each new one costs
-    a TLS handshake. The tests of the client and of the installed package have that behaviour.
-    """
-
-    keeps_connections = True
-
-    @override
-    def handle(self, request: SimRequest, now: float) -> SimResponse:
-        response = super().handle(request, now)
-        return replace(response, hops=()) if self.keeps_connections and response.hops else response
-
-
-class RecordingCluster(KeepingCluster):
+class RecordingCluster(Cluster):
     """A simulated cluster that records all changes, except renewals of the lease."""
 
     def __init__(self, spec: ClusterSpec, *, now: float) -> None:

@@ -90,7 +90,7 @@ class TrustingAdapter(HTTPAdapter):
 
 
 class _FinalResponse(HTTPResponse):
-    """Reads the status line of the final answer as PVE writes it."""
+    """Reads the head of the final answer as PVE writes it."""
 
     def _read_status(self) -> tuple[str, int, str]:
         # PVE copies the first line of an error here, in UTF-8, and even with a CR in it. The base
@@ -98,6 +98,13 @@ class _FinalResponse(HTTPResponse):
         version, status, reason = super()._read_status()  # type: ignore[misc] # not in the stubs
         text = reason.encode("latin-1").decode("utf-8", "replace")
         return version, status, text.replace("\r", " ")
+
+    def _check_close(self) -> bool:
+        # pveproxy passes on the `Connection: close` of pvedaemon, and adds its own header last
+        # (`response` in AnyEvent.pm). The base class reads the first, which costs a TLS handshake.
+        if self.headers.get_all("Connection", [""])[-1] == "Keep-Alive":
+            return False
+        return bool(super()._check_close())  # type: ignore[misc] # not in the stubs
 
     @override
     def begin(self) -> None:

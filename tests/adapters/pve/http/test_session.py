@@ -320,3 +320,25 @@ def test_whole_upload_without_an_answer_may_have_arrived(certificate: Certificat
         asyncio.run(api.call(upload))
 
     assert raised.value.kind is ErrorKind.AMBIGUOUS
+
+
+@pytest.mark.parametrize(
+    ("headers", "connections"),
+    [
+        pytest.param(("close", "Keep-Alive"), 1, id="passed-on-to-pvedaemon"),
+        pytest.param(("close,Keep-Alive", "Keep-Alive"), 1, id="and-to-another-node"),
+        pytest.param(("close",), 3, id="closed"),
+        pytest.param(("Keep-Alive", "close"), 3, id="closed-by-the-last-server"),
+    ],
+)
+def test_last_server_of_an_answer_decides_about_its_connection(certificate, headers, connections):
+    answer = Answer(headers=tuple(("Connection", value) for value in headers))
+
+    with (
+        serving(certificate, always(answer)) as server,
+        client(settings(server.authority, ca_file=certificate.ca_file)) as api,
+    ):
+        for _ in range(3):
+            asyncio.run(api.call(READ))
+
+    assert server.connections == connections
