@@ -26,6 +26,7 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders.active_orders import Orders
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Known
+from qlop.model.status.outage import IF_MISSING_WITH_BUG
 from qlop.model.verdict import Held, Hold, SubjectVerdict, merged
 from qlop.rules import unmanaged_guests
 from qlop.rules.adoption import lost_mark
@@ -46,7 +47,7 @@ _OBJECT_HOLD: Final = Held(
 _MISSING: Final = Held(
     reason=Hold.MISSING,
     message="The guest no longer exists.",
-    remedy="If the guest is needed now, restore its backup in PVE.",
+    remedy=IF_MISSING_WITH_BUG,
 )
 _NOT_ADOPTED: Final = Held(reason=Hold.ADOPTION, message="qlop does not manage the guest yet.")
 _NOT_IN_USE: Final = Held(

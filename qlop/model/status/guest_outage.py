@@ -15,7 +15,13 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders.orders import Suspend
 from qlop.model.status import silent_guest, trouble_text
 from qlop.model.status.node_outage import NO_STARTS_OUTSIDE
-from qlop.model.status.outage import HA_RECOVERS, IF_DEAD_WITH_BUG, Cause, Outage
+from qlop.model.status.outage import (
+    HA_RECOVERS,
+    IF_DEAD_WITH_BUG,
+    IF_MISSING_WITH_BUG,
+    Cause,
+    Outage,
+)
 from qlop.model.status.status import NodeStatus, Status, SubjectStatus
 from qlop.model.verdict import Act, Held, Hold, held_in
 
@@ -281,6 +287,9 @@ def _without_plan(status: Status, outage: Outage, guest: SubjectStatus) -> Outag
     """Return the outage of a guest that a bug keeps qlop from planning. People must act in PVE."""
     if outage.cause is Cause.ON_OFFLINE_NODE:
         return _on_dead_node(outage)
+    if outage.cause is Cause.MISSING:
+        detail = "Because of a bug, qlop does not bring the guest back."
+        return replace(outage, detail=detail, remedy=IF_MISSING_WITH_BUG)
     if outage.cause is Cause.UNHEALTHY and guest.health is not None:
         return _with_health(status, replace(outage, remedy=_LOOK_INSIDE), guest.vmid, guest.health)
     why = "Because of a bug, qlop does not start the guest."

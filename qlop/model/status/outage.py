@@ -99,6 +99,7 @@ def if_dead(node: NodeName) -> Remedy:
     return Remedy(" If it is dead, ", restore_command(node), " starts its guests on other nodes.")
 
 
+IF_MISSING_WITH_BUG = "If the guest is needed now, restore its backup in PVE."
 IF_DEAD_WITH_BUG = (
     "If it is dead, qlop can restore its guests only after the bug in qlop has ended. For the"
     " steps in PVE, see docs/emergencies/bug-in-qlop.md."

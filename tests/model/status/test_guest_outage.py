@@ -211,6 +211,16 @@ def test_stopped_guest_that_a_bug_holds_must_be_started_in_pve():
     assert outage.remedy == "Start the guest in PVE."
 
 
+def test_deleted_guest_that_a_bug_holds_must_be_restored_and_not_started():
+    deleted = replace(WEB, power=None, was_deleted=True, verdict=BUG)
+
+    outage = outage_of(STATUS, "web", deleted, None)
+
+    assert outage.cause is Cause.MISSING
+    assert "start" not in f"{outage.detail} {outage.remedy}".lower()
+    assert "restore its backup in PVE" in outage.remedy
+
+
 @pytest.mark.parametrize(("suspended", "must_ask"), [("web", True), ("wiki", False)])
 def test_suspended_guest_that_a_bug_holds_names_the_person_to_ask(suspended, must_ask):
     scope = Scope(kind=ScopeKind.GUEST, name=suspended)
