@@ -133,6 +133,12 @@ async def _judge(site: Site, key: str, announced: KeyOutcome) -> None:
             raise LawError("truth", f"{key} is {outcome.value} ({announced.reason}), but {found}")
 
     await rest(site)
+    if _only_describes(site, key):
+        if outcome is not NOW or site.daemon.last.plan.awaiting_approval:
+            raise LawError("truth", f"{key} only describes the VM, but is {outcome.value} or asks")
+        await _boot(site)
+        expect("inside a VM that it only describes", is_true=False)
+        return
     expect("without a person", is_true=outcome is NOW)
     if key.endswith("sshKeys"):
         team.check_order(announced.remedy)
@@ -167,6 +173,12 @@ async def _judge(site: Site, key: str, announced: KeyOutcome) -> None:
         team.clean(site)
         await _boot(site)
         expect("after `cloud-init clean` and a boot", is_true=True)
+
+
+def _only_describes(site: Site, key: str) -> bool:
+    """Return whether a key is an address that qlop only uses: its VM has no cloud-init."""
+    is_address = re.fullmatch(r"networks\.\d+\.(address|gateway)6?", key) is not None
+    return is_address and site.spec["type"] == "vm" and "cloudInit" not in site.spec
 
 
 def _refuse_reboot_for(site: Site, key: str) -> None:
