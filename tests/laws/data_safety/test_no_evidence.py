@@ -44,11 +44,12 @@ def test_unreadable_guest_prevents_creation_migration_and_destruction(
     vmid: VmId = data.draw(st.sampled_from(sorted(guests)))
     guests[vmid] = replace(guests[vmid], config=Unknown("no answer"))
     half = replace(world, observed=replace(world.observed, guests=guests))
+    # PVE's list still shows that a guest of an offline node is a template, and so no service.
+    is_no_service = guests[vmid].template and not world.observed.is_online(guests[vmid].node)
 
     for planned in planner.plan(half.source).actions:
-        assert not isinstance(
-            planned.action, CreateGuest | CloneGuest | MigrateGuest | DestroyGuest
-        )
+        assert not isinstance(planned.action, MigrateGuest | DestroyGuest)
+        assert is_no_service or not isinstance(planned.action, CreateGuest | CloneGuest)
 
 
 @for_all(worlds())
