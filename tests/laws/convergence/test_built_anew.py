@@ -189,6 +189,8 @@ def _filled_in(fact: str, imported: Imported, now: Facts) -> bool:
     """Return whether PVE or qlop has chosen a value that the old guest did not have."""
     if now.get(f"{fact.partition('.')[0]}.file") == "cloudinit":
         return any("has no cloud-init drive" in comment for comment in imported.comments)
+    if re.fullmatch(r"mp\d+\.backup", fact) and fact not in imported.facts:
+        return now.get(fact) == "1"  # A new mount point is in the backups.
     return fact not in imported.facts and fact in {"name", "hostname", "boot.order"}
 
 

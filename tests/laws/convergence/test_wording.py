@@ -32,14 +32,14 @@ NOT_WRITTEN = re.compile(
     r"|container\.(unprivileged|arch)|efiDisk\..*|tpm\..*"
 )
 """No write changes these keys in an existing guest."""
+PRIVATE = {"description", "args", "container.entrypoint", "container.lxc"}
+"""Their values may have passwords, so the text has neither."""
 SHOWN_AS = {
-    "description": ("description changed",),
     "serialPorts": ("serialPorts (serial1) none -> socket",),
     "cloudInit.sshKeys": ("cloudInit.sshKeys [ssh-ed25519 …",),
     "cloudInit.password.localSecret": ("cloudInit.password ", "db", "vpn-key"),
     "container.env.MODE.value": ('container.env.MODE "fast" -> "safe"',),
     "container.env.TOKEN.localSecret": ("container.env.TOKEN ", "db", "vpn-key"),
-    "container.lxc": ("container.lxc [lxc.pty.max = 9] -> [lxc.autodev = 1, lxc.tty.max = 3]",),
     "hookScript": ("hookScript nas:snippets/",),
 }
 """The texts of the keys whose values are not repeated as they were written."""
@@ -108,6 +108,8 @@ def test_each_edit_is_told_with_its_key_and_both_values(kind):
         key = row.key.rpartition(".*.")[2].replace("rootfs.", "rootfs ")
         plain = f"{key} {as_written(row, old)} -> {as_written(row, new)}"
         has_all = all(part.lower() in text.lower() for part in SHOWN_AS.get(row.key, (plain,)))
+        if row.key in PRIVATE:
+            has_all = text == f"{row.key} changed"
         if not has_all or re.search(r"\w=\S", text):
             wrong[row.key] = text
 

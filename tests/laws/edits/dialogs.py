@@ -25,6 +25,8 @@ _STAYS = re.compile(
     r"edit (\w+\.(size|storage)=|(scsi|virtio|sata|mp|efidisk|tpmstate)\d+=)|move "
 )
 """qlop never shrinks, moves or removes a disk. So it names these edits, and has nothing to ask."""
+_NOTES = re.compile(r"append |edit description=")
+"""Edited notes stay without a question, and are kept only on request."""
 _REQUIRED = re.compile(
     r"\.(size|storage|file|mac|model|name|mp|path|mapping|host|dirid|bridge)$|hostname"
 )
@@ -87,7 +89,10 @@ async def _edit(site: Site, step: str) -> bool:
         calls = [one for one in calls if not one.endswith("/cloudinit {}")]
     require(not calls, f"after {step}, qlop has sent {calls}")
     plan = site.daemon.last.plan
-    if edited != before and not _is_left_to_people(site, step):
+    if _NOTES.match(step):
+        require(keep.is_calm(site), f"the guest does not match after {step}")
+        require(keep.state(site) == edited, f"{step} does not stay")
+    elif edited != before and not _is_left_to_people(site, step):
         require(any(one.open for one in plan.by_hand), f"{step} is not named")
         is_asked = any(one.is_by_hand for one in plan.awaiting_approval)
         require(is_asked or _STAYS.match(step), f"qlop does not ask about {step}")
@@ -129,7 +134,9 @@ async def _story(site: Site, taken: list[str], edits: list[str], *, keeps: bool)
         made += 1
         if _is_left_to_people(site, step):
             continue
-        if not _STAYS.match(step):
+        if _NOTES.match(step) and "description" not in site.spec:
+            continue
+        if not (_STAYS.match(step) or _NOTES.match(step)):
             await _undo(site, before, step)
             require(await _edit(site, step), f"an approval does not undo {step}")
         if keeps:
