@@ -83,16 +83,18 @@ def counted_reads(*, with_daemon=True):
         client.call = send
 
 
-def reads_of(site, command):
+def reads_of(site, command, *, with_daemon=True):
     site.sleep_through(60)
-    with counted_reads() as routes:
+    with counted_reads(with_daemon=with_daemon) as routes:
         assert main.outcome(command.split()) in {options.CONVERGED, options.HELD}
     return routes
 
 
-def least_calls(site, command):
-    """Return the calls of the cheaper one of two runs. The daemon's slow rounds may meet one."""
-    return min(len(reads_of(site, command)) for _ in range(2))
+def limited_calls(site, command):
+    """Return the command's own calls. Those of the daemon depend on timing, so they get a limit."""
+    runs = (len(reads_of(site, command)) for _ in range(2))  # Its slow rounds may meet one run.
+    assert any(calls <= CALLS_MAX for calls in runs), command
+    return len(reads_of(site, command, with_daemon=False))
 
 
 def reads_guests(routes):
@@ -131,11 +133,10 @@ def test_calls_of_a_command_about_one_guest_do_not_grow_with_the_cluster(tmp_pat
         with adopted(root, spec=spec, privileges=["AGENT_COMMANDS"]) as site:
             site.add("cluster", NETWORK)
             site.sleep_through(900)
-            counts[neighbours] = {line: least_calls(site, line) for line in ABOUT_ONE_GUEST}
+            counts[neighbours] = {line: limited_calls(site, line) for line in ABOUT_ONE_GUEST}
             own_counts[neighbours] = own_calls(capsys)
 
-    assert counts[35] == pytest.approx(counts[2], abs=2)
-    assert max(counts[35].values()) <= CALLS_MAX
+    assert counts[35] == counts[2]
     assert own_counts[35] == own_counts[2]
 
 
