@@ -29,11 +29,6 @@ ALWAYS = (
     "sandbox/",
     "laws/convergence/test_edits.py",
     "laws/availability/test_stops.py",
-    "laws/incidents/test_checks.py::test_pinned_plays_keep_the_law[watched]",
-    "laws/incidents/test_untidy_guests.py::test_pinned_",
-    "laws/kept_data/test_kept_data.py::test_pinned_",
-    "laws/bugs/test_bugs.py::test_pinned_bugs_keep_the_law",
-    "laws/bugs/test_hangs.py::test_pinned_",
     "laws/outcomes/test_outcomes.py::test_each_key_of_a_service_has_a_case",
     "laws/blindness/test_commands.py::test_each_recovery_command_is_tried",
 )
