@@ -3,7 +3,7 @@
 import re
 from collections import Counter
 from collections.abc import Iterator, Mapping
-from typing import NamedTuple
+from typing import NamedTuple, override
 
 from qlop.model.guest.guest import OptionValue, Properties
 from qlop.model.guest.option import base_of
@@ -34,6 +34,7 @@ class Device(NamedTuple):
     name: str
     is_mapped: bool = True
 
+    @override
     def __str__(self) -> str:
         return f"{_NOUNS[self.kind]} {'mapping' if self.is_mapped else 'device'} {self.name}"
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable
 from datetime import datetime
+from typing import override
 
 from qlop.model.ids import GuestName, OrderId, ReplicaId, ServiceName, VmId
 from qlop.model.value_class import value_class
@@ -49,6 +50,7 @@ class PlannableOrder(BaseOrder):
         """Return when the order begins."""
         return self.since or self.at
 
+    @override
     def is_planned(self, now: datetime) -> bool:
         """Return whether the order has no effect yet, because its start is later."""
         return self.since is not None and now < self.since

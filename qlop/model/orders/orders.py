@@ -8,7 +8,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import field, replace
 from datetime import datetime, timedelta
 from enum import Enum
-from typing import Final, TypedDict
+from typing import Final, TypedDict, override
 
 from qlop.model.action.action_id import action_name
 from qlop.model.desired.state import TriedCommit
@@ -516,6 +516,7 @@ class Silence(PlannableOrder):
     is_vmid_reused: bool = False
     """Another guest has the VMID now, so only the name of the managed guest applies."""
 
+    @override
     def has_ended(self, now: datetime) -> bool:
         """Return whether the silence is over. No clock that is set back undoes a revocation."""
         return self.was_revoked or BaseOrder.has_ended(self, now)

@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from datetime import datetime
 from functools import cached_property
+from typing import override
 
 from qlop.model.action.traits import TRAITS
 from qlop.model.guest.source_file import DesiredImage
@@ -213,6 +214,7 @@ class PlanBuilder(Decisions):
             self.replan_at(found[1])
         return found
 
+    @override
     def add_actions(
         self, subject: GuestName, vmid: VmId | None, replica: ReplicaId, proposal: Proposal
     ) -> None:

@@ -55,7 +55,9 @@ class Judged[Backup: (Archive, ObservedBackup)]:
             return DAMAGED
         if backup.verification is Verification.KEY_MISSING:
             return no_key_text(backup.storage, backup.key)
-        return "it is empty" if isinstance(backup, Archive) and not backup.is_usable else ""
+        if not isinstance(backup, Archive):
+            return ""
+        return "" if backup.is_usable else "it is empty"
 
     @property
     def is_restorable(self) -> bool:

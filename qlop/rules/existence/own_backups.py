@@ -386,7 +386,7 @@ class OwnBackups:
             refusal = FUTURE
         elif not isinstance(owner, Unreadable):
             refusal = self._refusal(vmid, owner, in_use)
-        elif not isinstance(backup, Archive) or vmid in self._others:
+        elif vmid in self._others or isinstance(backup, ObservedBackup):
             doubt = owner.reason
         elif vmid not in in_use:
             refusal = NOT_IN_USE
