@@ -291,3 +291,18 @@ def test_journal_is_not_accepted_as_order_book(tmp_path: Path) -> None:
     with pytest.raises(PortError, match="not an order book"):
         book.orders()
     book.close()
+
+
+def test_unchanged_book_costs_one_query_and_a_new_order_is_seen(tmp_path: Path) -> None:
+    book = SqliteOrderBook(tmp_path / "orders.sqlite3")
+    book.append(APPROVE)
+    book.orders()
+    queries = []
+    book._connection.set_trace_callback(queries.append)  # noqa: SLF001 - SQLite has no outside view
+
+    book.orders()
+
+    assert queries == ["PRAGMA data_version"]
+    book.append(SUSPEND)
+    assert book.unfinished() == (APPROVE, SUSPEND)
+    book.close()

@@ -7,6 +7,7 @@ from aiohttp import web
 
 from qlop.daemon.web.connections import ANSWER_S, REQUEST_S, Connections
 from qlop.model.desired.offer import WRITE_S
+from tests import virtual_time
 
 pytestmark = pytest.mark.real
 
@@ -65,3 +66,30 @@ def test_slow_connection_is_closed(sent: bytes, seconds: float, is_open: bool) -
         return not closed
 
     assert asyncio.run(run()) is is_open
+
+
+def test_listener_looks_for_slow_connections_only_while_it_has_some():
+    looks = []
+
+    async def never(_):
+        raise AssertionError
+
+    async def run():
+        loop = asyncio.get_running_loop()
+
+        def now():
+            looks.append(loop.time())
+            return loop.time()
+
+        connections = Connections(web.Server(never), now)
+        sweeping = asyncio.create_task(connections.sweep())
+        await asyncio.sleep(60)
+        assert looks == []
+
+        connections.open()  # The client is gone at once.
+        await asyncio.sleep(60)
+        sweeping.cancel()
+
+    virtual_time.run(run())
+
+    assert 0 < looks[-1] - looks[0] < 5
