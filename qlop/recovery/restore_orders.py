@@ -21,7 +21,7 @@ from qlop.model.status.cycle_result import CycleResult, problem_of
 from qlop.model.status.view import OfferedRestore
 from qlop.model.times.local_time import utc_text
 from qlop.model.value_class import value_class
-from qlop.model.verdict import Hold
+from qlop.model.verdict import Held, Hold
 from qlop.recovery import guest_in_use
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.creation import create_guest, root_restore
@@ -32,6 +32,8 @@ from qlop.rules.existence import last_seen, own_backups
 from qlop.rules.ownership.catalogue import summary
 from qlop.rules.ownership.marks import config_of, mark_of
 from qlop.rules.ownership.ownership import previous, unread_hold
+from qlop.rules.replacement import replace_guest, unsaved_disks
+from qlop.rules.restore import swap, undo
 
 LISTED_MAX = 10
 """How many backups a message lists, the newest first."""
@@ -279,6 +281,29 @@ def replace_by_backup(
     )
 
 
+def with_disk_choice(
+    seen: CycleResult, want: DesiredGuest, order: Restore, *, moves: bool, empties: bool
+) -> tuple[Restore, Held | None]:
+    """Return a swap with the choice for the disks that its backup lacks, and what is still open.
+
+    With both ``moves`` and ``empties``, only the disks that can't move are empty.
+    """
+    assert seen.inputs is not None, "the cluster was read"
+    guest = guest_in_use.existing(seen, want)
+    unsaved = unsaved_disks.find(PlanBuilder(seen.inputs), want, guest, order.volume)
+    kept = tuple(slot for slot in unsaved if unsaved[slot] is None) if moves else ()
+    emptied = tuple(slot for slot in unsaved if slot not in kept) if empties else ()
+    order = replace(order, kept=kept or None, emptied=emptied)
+    return order, unsaved_disks.question(want.name, unsaved, order)
+
+
+def new_node_text(seen: CycleResult, want: DesiredGuest, order: Restore) -> str:
+    """Return the sentence about a swap that changes the node of a guest, else nothing."""
+    assert seen.inputs is not None, "the cluster was read"
+    builder, guest = PlanBuilder(seen.inputs), guest_in_use.existing(seen, want)
+    return replace_guest.new_node_text(builder, swap.with_backup(builder, want, order), guest)
+
+
 def make_copy(
     head: Head,
     seen: CycleResult,
@@ -335,7 +360,7 @@ def undo_restore(head: Head, seen: CycleResult, want: DesiredGuest) -> UndoResto
             " A guest that gave its persistent disks away does not count.",
             f"see: qlop history {want.name}",
         )
-    if held := DiskData(PlanBuilder(seen.inputs), want).undo_hold(older):
+    if held := undo.disks_hold(PlanBuilder(seen.inputs), want, guest, older):
         raise CommandError(held.message, held.remedy)
     return UndoRestore(
         **head,

@@ -15,7 +15,16 @@ from qlop.adapters.journal.json_values import (
 )
 from qlop.model.orders.base import PlannableOrder
 from qlop.model.orders.endless import from_written, to_written
-from qlop.model.orders.orders import KINDS, Accept, Approve, Order, Revoke, Silence, Suspend
+from qlop.model.orders.orders import (
+    KINDS,
+    Accept,
+    Approve,
+    Order,
+    Restore,
+    Revoke,
+    Silence,
+    Suspend,
+)
 from qlop.model.orders.silence import from_acceptance
 from qlop.model.orders.timed_snapshot import KeepSnapshot
 
@@ -30,6 +39,9 @@ FORMAT_AT_END = 3
 
 Release 1.6 would apply another rule at the end of the snapshot, and suspend guests at once.
 """
+
+FORMAT_KEPT_DISKS = 4
+"""The format of a swap that moves disks. Release 2.0 would give the guest empty ones."""
 
 _KINDS_BY_NAME = {name.value: kind for kind, name in KINDS.items()}
 
@@ -50,6 +62,8 @@ def encode(order: Order) -> str:
 
 
 def _format_of(order: Order) -> int:
+    if isinstance(order, Restore) and order.kept:
+        return FORMAT_KEPT_DISKS
     if isinstance(order, KeepSnapshot) and order.at_end is not None:
         return FORMAT_AT_END
     if isinstance(order, PlannableOrder) and order.since is not None:
@@ -67,8 +81,8 @@ def decode(line: str) -> Order:
     """
     found = read_object(line)
     version = found.get("format")
-    if not isinstance(version, int) or version not in {FORMAT, FORMAT_TIMED, FORMAT_AT_END}:
-        is_newer = isinstance(version, int) and version > FORMAT_AT_END
+    if not isinstance(version, int) or not FORMAT <= version <= FORMAT_KEPT_DISKS:
+        is_newer = isinstance(version, int) and version > FORMAT_KEPT_DISKS
         raise (NewerRecordError if is_newer else RecordError)(
             f"format {version!r} is not supported by this version of qlop"
         )

@@ -30,7 +30,7 @@ from qlop.rules.ownership import left_vmid
 from qlop.rules.ownership.marks import config_of, is_pending, mark_of
 from qlop.rules.ownership.ownership import generations
 from qlop.rules.preconditions import availability
-from qlop.rules.replacement import handover, predecessor, replace_guest
+from qlop.rules.replacement import handover, predecessor, replace_guest, returning_disks
 from qlop.rules.restore import missing, old_tag, swap, undo
 from qlop.rules.reverts import removed_keys
 from qlop.rules.rollback import (
@@ -88,6 +88,9 @@ def needs(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Pro
         return Proposal(held=held)
     have = config_of(guest)
 
+    # The owner mark lists the disks that a swap has moved, until they are back.
+    if returning := returning_disks.plan_return(builder, want, guest):
+        return returning
     # An outdated owner mark comes first, for instance after a replacement.
     if mark_update := handover.update_active(builder, want, guest):
         return Proposal(steps=(mark_update,))

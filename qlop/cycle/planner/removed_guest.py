@@ -40,7 +40,7 @@ from qlop.rules.ownership import ownership
 from qlop.rules.ownership.marks import config_of
 from qlop.rules.ownership.ownership import needs_hardware_id
 from qlop.rules.preconditions import availability, in_flight
-from qlop.rules.removal import backup_check, backup_protection, waiting_for_deletion
+from qlop.rules.removal import backup_check, backup_protection, only_copies, waiting_for_deletion
 from qlop.rules.replacement import handover, predecessor
 
 SHUTDOWN_TIMEOUT = timedelta(seconds=180)
@@ -216,7 +216,7 @@ def _next_step(builder: PlanBuilder, orphan: _Orphan) -> Proposal | _Deletion:
     if stays_as_it_is:
         # The guest is retired only if somebody has chosen to keep it. The default is no choice.
         if pruning.keeps(desired, orphan.replica):
-            return _retired(orphan)
+            return _retired(builder, orphan)
         return _undecided(builder, orphan)
 
     if orphan.is_protected:
@@ -453,6 +453,7 @@ def _undecided(builder: PlanBuilder, orphan: _Orphan) -> Proposal:
     if orphan.was_replaced:
         message = f"The guest was {orphan.why}. qlop does not delete it by itself (policy.prune)."
         remedy = (
+            f"{only_copies.warning(builder, orphan.guest)}"
             "When nobody needs its data, remove it in PVE. To let qlop do that, write `prune:"
             f" {{services: {{{orphan.service}: destroy}}}}` under `policy` in the manifest"
             " with `kind: Cluster`. Remove that line when the guest is gone."
@@ -465,7 +466,7 @@ def _undecided(builder: PlanBuilder, orphan: _Orphan) -> Proposal:
     )
 
 
-def _retired(orphan: _Orphan) -> Proposal:
+def _retired(builder: PlanBuilder, orphan: _Orphan) -> Proposal:
     """Return the hold of a guest that is as ``policy.prune`` says, with the steps to delete it."""
     guest = orphan.guest
     steps = []
@@ -479,7 +480,8 @@ def _retired(orphan: _Orphan) -> Proposal:
         held=Held(
             reason=Hold.ORPHANED,
             message=f"The guest was {orphan.why}. It is retired, and stays {guest.power.value}.",
-            remedy=f"To delete it with its disks, open guest {guest.vmid} in PVE and"
+            remedy=f"{only_copies.warning(builder, guest)}"
+            f"To delete it with its disks, open guest {guest.vmid} in PVE and"
             f" {', then '.join(steps)}.{back}",
             is_intended=True,
         )

@@ -260,6 +260,11 @@ class Restore(ReplicaOrder):
     """The guest may get a VMID that a silent backup storage could not be asked for."""
     ignores_disk_size: bool | None = None
     """A disk may be larger than the free space of its thin storage."""
+    kept: tuple[str, ...] | None = None
+    """The disks that the backup lacks, and that move from the replaced guest to the restored one."""
+    emptied: tuple[str, ...] | None = None
+    """Those whose data the restored guest does not get. None if the order was given without this
+    question."""
 
     @property
     def dumps(self) -> dict[str, datetime]:

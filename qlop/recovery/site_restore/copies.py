@@ -17,7 +17,7 @@ from qlop.model.reading import Known
 from qlop.recovery.site_restore.stranded import Stranded
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.dead_node import means
-from qlop.rules.replacement.blockers import RENAMING
+from qlop.rules.replacement.disk_handover import RENAMING
 
 
 def may_have_unread_replica(observed: Observed, stranded: Stranded) -> bool:

@@ -134,7 +134,9 @@ def what_text(order: Order) -> str:  # noqa: C901, PLR0912 - one case for each o
             return f"recreate {_guest(order)}, empty{disks}"
         case kind.Restore(volume=volume):
             dump = f", then its dump {' and '.join(order.dumps)}" if order.dumps else ""
-            return f"restore {_guest(order)} from {volume}{dump}"
+            kept = f", keep {', '.join(order.kept)}" if order.kept else ""
+            empty = f", empty {', '.join(order.emptied)}" if order.emptied else ""
+            return f"restore {_guest(order)} from {volume}{kept}{empty}{dump}"
         case kind.MakeCopy(purpose=purpose, volume=volume):
             commit = f", with commit {order.commit.id}" if order.commit is not None else ""
             return f"{purpose.value} of {_guest(order)} from {volume}{commit}"

@@ -117,6 +117,7 @@ def creation(
     held = held or environment.creation_hold(builder, want)
     if held is not None:
         return Proposal(held=held)
+    replaced = builder.ownership.owned.get(want.replica)
     request = creation_actions.CreationRequest(
         cluster=builder.inputs.desired.cluster.name,
         guest=want,
@@ -128,6 +129,7 @@ def creation(
         line=_line(builder, want, generation, vmid),
         reason=reason,
         over_remains=remains is not None,
+        home=replaced.node if replaced is not None else None,
     )
 
     agreed = builder.inputs.placements.get(want.name)

@@ -94,6 +94,8 @@ class CreationRequest:
     """The VMID has the empty VM of an interrupted restore."""
     last_node: NodeName | None = None
     """Where a missing guest was last seen."""
+    home: NodeName | None = None
+    """The node of the guest that this one replaces."""
     build: str = ""
     """For the owner mark, instead of the name of the source."""
 
@@ -142,6 +144,7 @@ def place(
             refuses=all_refusals,
             memory_bytes=memory,
             needs_move=lambda node: _first_node(asked, node) != node,
+            home=asked.home,
         )
         if not isinstance(found, Held):
             return found
@@ -443,7 +446,9 @@ def _clone(request: CreationRequest, node: NodeName, source: CloneSource) -> Pro
 
 def _restore(request: CreationRequest, node: NodeName, source: BackupSource) -> Proposal:
     restored = _restored(request, source)
-    layout = restored_disks.layout(restored.content, source.storage, request.guest.disks)
+    layout = restored_disks.layout(
+        restored.content, source.storage, request.guest.disks, source.keeps
+    )
     description = {"description": _description(request)}
     params = {**restored_options.options(restored), **layout.mounts, **description}
     action = RestoreGuest(
@@ -615,7 +620,7 @@ def _bytes_needed(request: CreationRequest, node: NodeName) -> Mapping[StorageId
     guest, source = request.guest, request.guest.source
     if isinstance(source, BackupSource):
         content = _restored(request, source).content
-        layout = restored_disks.layout(content, source.storage, guest.disks)
+        layout = restored_disks.layout(content, source.storage, guest.disks, source.keeps)
         before = (request.last_node or node) if source.identity is Identity.SAME else None
         return restored_disks.bytes_needed(
             request.observed,

@@ -36,16 +36,22 @@ class Layout:
 
 
 def layout(
-    content: BackupContent, storage: StorageId | None, declared: Iterable[DesiredDisk] = ()
+    content: BackupContent,
+    storage: StorageId | None,
+    declared: Iterable[DesiredDisk] = (),
+    kept: Iterable[str] = (),
 ) -> Layout:
-    """Return the layout: all on ``storage``, or as the manifest says, or else as the backup says."""
+    """Return the layout: all on ``storage``, or as the manifest says, or else as the backup says.
+
+    A ``kept`` slot gets its disk from the old guest, so it needs no empty one.
+    """
     slots = {mount_path(disk.properties): slot for slot, disk in content.config.disks.items()}
     slots.pop("", None)
     # A mount point may have another slot in the backup. Its path has priority.
     ordered = sorted(declared, key=lambda disk: mount_path(disk.properties) in slots)
     named = {slots.get(mount_path(disk.properties), disk.slot): disk.storage for disk in ordered}
-    paths = node_paths(content)
-    disks = [disk for disk in content.config.disks.values() if _is_created(content, disk, paths)]
+    omitted = {*node_paths(content), *set(kept).intersection(content.left_out)}
+    disks = [disk for disk in content.config.disks.values() if _is_created(content, disk, omitted)]
     wanted = {disk.slot: storage or named.get(disk.slot) or disk.storage for disk in disks}
     with_data = {wanted[disk.slot] for disk in disks if not disk.is_cdrom} - {None}
     only = storage or (with_data.pop() if len(with_data) == 1 else None)
@@ -55,7 +61,7 @@ def layout(
         targets = {disk.slot: only or disk.storage or _FALLBACK for disk in disks}
         return Layout(content=content, targets=targets, storage=only)
     targets = {slot: name or only or _FALLBACK for slot, name in wanted.items()}
-    if only is not None and not paths and all(disk.size_bytes is not None for disk in disks):
+    if only is not None and not omitted and all(disk.size_bytes is not None for disk in disks):
         return Layout(content=content, targets=targets, storage=only)
     mounts = {
         disk.slot: new_disk_text(targets[disk.slot], disk.size_bytes or 0, disk.properties)
@@ -83,11 +89,11 @@ def node_paths(content: BackupContent) -> Mapping[str, Disk]:
     }
 
 
-def _is_created(content: BackupContent, disk: Disk, paths: Mapping[str, Disk]) -> bool:
+def _is_created(content: BackupContent, disk: Disk, omitted: set[str]) -> bool:
     if disk.is_cdrom:
         return is_cloud_init_drive(disk)
     is_dropped = content.kind is GuestKind.VM and disk.slot in content.left_out
-    return not is_dropped and disk.slot not in paths
+    return not is_dropped and disk.slot not in omitted
 
 
 def bytes_needed(

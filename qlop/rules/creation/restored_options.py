@@ -7,7 +7,7 @@ from collections.abc import Mapping
 
 from qlop.model.desired.same_source import respelled
 from qlop.model.desired.source_name import OLD_IMAGE, source_name, without_version
-from qlop.model.desired.state import DesiredGuest, Identity
+from qlop.model.desired.state import BackupSource, DesiredGuest, Identity
 from qlop.model.guest.device import nic_text
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.option import render_properties
@@ -54,6 +54,8 @@ def options(restored: RestoredGuest) -> Mapping[str, str]:
         )
         return {} if is_complete else {"smbios1": _smbios(restored)}
     found = {"onboot": "0"}
+    if kept_slots(restored.guest) and restored.content.config.options.get("protection") == "1":
+        found["protection"] = "0"  # Otherwise PVE refuses to exchange its disks.
     if restored.guest.kind is GuestKind.VM:
         found["smbios1"] = _smbios(restored)
     if restored.identity is Identity.NEW:
@@ -61,6 +63,11 @@ def options(restored: RestoredGuest) -> Mapping[str, str]:
         found[key] = str(restored.guest.options.get(key, restored.guest.name))
         found |= _networks(restored)
     return found
+
+
+def kept_slots(want: DesiredGuest) -> tuple[str, ...]:
+    """Return the slots in which a restored guest gets the disks of the guest that it replaces."""
+    return want.source.keeps if isinstance(want.source, BackupSource) else ()
 
 
 def _uuid(restored: RestoredGuest) -> str:

@@ -4,7 +4,7 @@ The manifest says which disks hold data. The journal and the owner marks remembe
 guest had. Every rule that could put an empty disk in the place of data asks ``DiskData``.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 
 from qlop.model.action.verb import Verb
@@ -96,11 +96,11 @@ class DiskData:
             return None
         return None if self.lost(previous) else previous
 
-    def undo_hold(self, previous: ObservedGuest) -> Held | None:
+    def undo_hold(self, previous: ObservedGuest, returning: Iterable[str]) -> Held | None:
         """Return why an earlier guest can't take the place of the one in use, None if it can."""
         if held := moved_guest.start_hold(self._builder, previous):
             return held
-        slots = ", ".join(sorted(self._declared - config_of(previous).disks.keys()))
+        slots = ", ".join(sorted(self._declared.difference(config_of(previous).disks, returning)))
         if not slots:
             return None
         return Held(
@@ -129,6 +129,21 @@ class DiskData:
         if not isinstance(found, Known):
             return ()
         return tuple(sorted({*found.value.left_out, *(self._declared - self.saved_in(volume))}))
+
+    def unsaved(self, guest: ObservedGuest, volume: str) -> list[str]:
+        """Return the data disks that a guest has or has lost, and that a read backup lacks."""
+        if not isinstance(self._builder.inputs.observed.backup_contents.get(volume), Known):
+            return []
+        existing = {disk.slot for disk in self._want.disks if disk.volume is not None}
+        return sorted({*self._used(guest), *self.lost(guest)} - self.saved_in(volume) - existing)
+
+    def _used(self, guest: ObservedGuest) -> set[str]:
+        """Return the slots in which a guest has data on a storage."""
+        return {
+            slot
+            for slot, disk in config_of(guest).disks.items()
+            if disk.storage is not None and not disk.is_cdrom and self._want.holds_data(slot)
+        }
 
     def restore_warnings(self, volume: str) -> tuple[str, ...]:
         """Return what a person has to know about the disks before this backup is restored."""
@@ -255,11 +270,7 @@ class DiskData:
             self._recorded(guest),
             BackupContent(kind=guest.kind, config=config_of(guest)),
         )
-        used = {
-            slot
-            for slot, disk in content.config.disks.items()
-            if disk.storage is not None and not disk.is_cdrom and self._want.holds_data(slot)
-        }
+        used = self._used(guest)
         # Backups have a disk with a pending change until the reboot.
         waiting = content.config.pending.intersection(
             used if before.saved is None else before.saved

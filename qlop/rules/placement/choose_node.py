@@ -40,13 +40,15 @@ def choose(
     refuses: Callable[[NodeName], Refusal],
     memory_bytes: int,
     needs_move: Callable[[NodeName], bool] = lambda _: False,
+    home: NodeName | None = None,
 ) -> NodeName | Held:
     """Return the best node for ``guest``, which needs ``memory_bytes``, or why there is none.
 
-    ``refuses`` adds the requirements of the caller, such as templates and storages. With
-    ``spread``, nodes with the fewest replicas of the service come first. Then preferred nodes, in
-    their order, then nodes to which a new clone needs no move, then nodes with the smallest share
-    of reserved memory. The name decides between equal nodes.
+    ``refuses`` adds the requirements of the caller, such as templates and storages. A guest that
+    replaces another stays on that guest's ``home``. With ``spread``, nodes with the fewest replicas
+    of the service come next. Then preferred nodes, in their order, then nodes to which a new clone
+    needs no move, then nodes with the smallest share of reserved memory. The name decides between
+    equal nodes.
     """
     refusals: dict[NodeName, _Reason] = {}
     candidates: list[NodeName] = []
@@ -63,6 +65,8 @@ def choose(
     )
     if not candidates:
         return _no_node(guest, refusals)
+    if home in candidates:
+        return home
     return min(candidates, key=lambda node: _score(guest, node, capacity, moves=needs_move(node)))
 
 

@@ -6,13 +6,12 @@ from qlop.model.action.action import ReassignDisk
 from qlop.model.desired.change_policy import REPLACE, ChangeMode
 from qlop.model.desired.source_name import is_restored, source_name
 from qlop.model.desired.state import BackupSource, CloneSource, DesiredGuest
-from qlop.model.guest.guest import Disk, GuestKind, Power
+from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.reading import Known
 from qlop.model.verdict import Held, Hold
-from qlop.rules.builder.capacity import storage_on
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.changes import power
 from qlop.rules.config import slot_check, unmount_steps
@@ -23,12 +22,8 @@ from qlop.rules.existence.missing_guest import RESTORES
 from qlop.rules.ownership.marks import config_of, disks_to_move, mark_of
 from qlop.rules.placement import find_template
 from qlop.rules.preconditions import availability
-from qlop.rules.replacement import replacement_reason
+from qlop.rules.replacement import disk_handover, replacement_reason, unsaved_disks
 from qlop.rules.replacement.replacement_reason import ReplacementReason
-
-RENAMING = frozenset({"dir", "nfs", "cifs", "btrfs", "lvm", "lvmthin", "zfspool", "rbd"})
-"""Storage types that can give a volume to another guest. They have the feature ``rename``
-(``volume_has_feature`` of the plugins in PVE/Storage)."""
 
 
 def begin_hold(
@@ -70,6 +65,7 @@ def begin_hold(
         or _unused_hold(builder, want)
         or slot_hold(builder, want, guest)
         or _lost_hold(builder, want, guest)
+        or unsaved_disks.hold(builder, want, guest)
     )
     if held is not None:
         return held
@@ -82,7 +78,7 @@ def begin_hold(
             remedy=builder.start_remedy(guest, "Start it or shut it down."),
         )
     slots = replacement_reason.moved_disks(want, guest, have)
-    return disks_hold(builder, guest, have, slots, reason) or _template_hold(
+    return disks_hold(builder, guest, slots, reason) or _template_hold(
         builder, want, slots, reason
     )
 
@@ -179,7 +175,6 @@ def continue_hold(
     builder: PlanBuilder,
     name: GuestName,
     guest: ObservedGuest,
-    have: GuestConfig,
     successor: ObservedGuest,
 ) -> Held | None:
     """Return why a replacement can't continue with its successor now, None if it can."""
@@ -210,9 +205,7 @@ def continue_hold(
     return (
         slot_hold(builder, builder.inputs.desired.guests[name], guest)
         or _successor_hold(guest, successor, slots, who)
-        or disks_hold(
-            builder, guest, have, slots, f"the replacement by {successor.vmid} has begun"
-        )
+        or disks_hold(builder, guest, slots, f"the replacement by {successor.vmid} has begun")
     )
 
 
@@ -293,47 +286,17 @@ def _disks_text(guest: ObservedGuest, successor: ObservedGuest) -> str:
 
 
 def disks_hold(
-    builder: PlanBuilder,
-    guest: ObservedGuest,
-    have: GuestConfig,
-    slots: tuple[str, ...],
-    reason: str,
+    builder: PlanBuilder, guest: ObservedGuest, slots: tuple[str, ...], reason: str
 ) -> Held | None:
     """Return why PVE can't move these disks to another guest, None if it can."""
-    if slots and have.options.get("parent"):
-        return _blocked(
-            "The guest has to be replaced, but it has snapshots (the last one is"
-            f" {have.options['parent']}). PVE can't move disks that a snapshot"
-            f" uses ({', '.join(slots)}). Reason: {reason}.",
-            "Delete its snapshots, and remove snapshots.keep from the manifest"
-            " until the guest has been replaced.",
-        )
-    if pending := ", ".join(sorted(have.pending.intersection(slots))):
-        # The pending value would stay with the old guest, and name a volume that it no longer has.
-        return _blocked(
-            f"The guest has to be replaced, but {pending} has a pending change. Reason: {reason}.",
-            "Reboot the guest first, or revert that change in PVE.",
-        )
     for slot in slots:
-        why = _move_refusal(builder, guest, have.disks[slot])
-        if why:
+        if obstacle := disk_handover.obstacle(builder, guest, slot):
             return _blocked(
-                f"The guest has to be replaced, but {slot} can't be moved to the"
-                f" new one: {why}. Reason: {reason}.",
-                f"Move {slot} to a storage of another type, or remove persistent: true.",
+                f"The guest has to be replaced, but {slot} can't be moved to the new one:"
+                f" {obstacle.why}. Reason: {reason}.",
+                f"{obstacle.remedy} To leave its data in the old guest, remove persistent: true.",
             )
     return None
-
-
-def _move_refusal(builder: PlanBuilder, guest: ObservedGuest, disk: Disk) -> str:
-    if disk.storage is None:
-        return f"{disk.volume} is not a storage volume"
-    storage = storage_on(builder.inputs.observed, disk.storage, guest.node)
-    if storage is None:
-        return f"storage {disk.storage} is not active on {guest.node}"
-    if storage.plugin not in RENAMING or disk.volume.endswith(".subvol"):
-        return f"storage {disk.storage} ({storage.plugin}) can't rename volumes"
-    return ""
 
 
 def _template_hold(

@@ -37,7 +37,6 @@ from qlop.rules.builder.capacity import promised_bytes
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import (
     Proposal,
-    on_guest,
     on_vmid,
     precondition_of,
     relying_on,
@@ -63,11 +62,14 @@ from qlop.rules.replacement import (
     approved_time,
     blockers,
     cancellation,
+    disk_handover,
     following,
     handover,
     kept_disks,
+    new_node,
     other_changes,
     replacement_reason,
+    unsaved_disks,
     unwanted,
 )
 from qlop.rules.replacement.replacement_reason import ReplacementReason
@@ -98,7 +100,8 @@ def continue_replacement(
     if has_version(mark.next_build):
         want = replace(want, change_policy=want.change_policy.for_new_version())
     if found.successor is not None:
-        return _with_successor(builder, want, guest, have, found.successor)
+        choice = _other_choice(want, guest)
+        return choice or _with_successor(builder, want, guest, have, found.successor)
     newest = following.with_version(builder, want)
     why = replacement_reason.reason_for(builder, newest, guest, have)
     build = replacement_reason.next_build(why, newest)
@@ -106,6 +109,18 @@ def continue_replacement(
     if (mark.next_build, mark.moved_disks) != (build, moved_disks):
         return None
     return _renewal(builder, want, guest) or _create_successor(builder, want, guest, have)
+
+
+def _other_choice(want: DesiredGuest, guest: ObservedGuest) -> Proposal | None:
+    """Return the mark of a swap once more, if a later order moves other disks."""
+    if not swapped_guest.is_ordered(want) or not unwanted.has_all_disks(guest):
+        return None
+    slots = replacement_reason.moved_disks(want, guest, config_of(guest))
+    if slots == mark_of(guest).moved_disks:
+        return None
+    mark = replace(mark_of(guest), moved_disks=slots)
+    reason = f"the ordered restore moves {', '.join(slots) or 'no disk'}"
+    return Proposal(steps=(handover.marking(want.name, guest, mark, reason, Impact.DATA_LOSS),))
 
 
 def _renewal(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Proposal | None:
@@ -120,7 +135,7 @@ def _renewal(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> 
     what = replacement_reason.reason_text(why, want, guest, sources.without(builder, guest, have))
     reason = f"the manifest has changed since the replacement began. {what}"
     mark = replace(mark_of(guest), moved_disks=replacement_reason.moved_disks(want, guest, have))
-    if held := blockers.disks_hold(builder, guest, have, mark.moved_disks, what):
+    if held := blockers.disks_hold(builder, guest, mark.moved_disks, what):
         return Proposal(held=held)
     impact = max(change.impact for change in why.changes)
     step = handover.marking(want.name, guest, mark, reason, impact)
@@ -147,6 +162,8 @@ def begin_replacement(
     held = held or (None if is_restore else bad_revision.creation_hold(builder, want))
     if held is not None:
         return Proposal(held=held)
+    if elsewhere := new_node_text(builder, want, guest):
+        reason = f"{reason}. {elsewhere}"
     step = _mark_for_replacement(builder, newest, guest, why, reason)
     mode = want.change_policy.of(REPLACE, step.impact)
     if mode not in {ChangeMode.WARN, ChangeMode.IGNORE} and (cut := _cut(builder, want, guest)):
@@ -164,6 +181,16 @@ def begin_replacement(
         is_for_root = creation.held is not None and creation.held.reason is Hold.DENIED
         return replace(creation, steps=marking.steps) if is_for_root else creation
     return Proposal(steps=(*marking.steps, *creation.steps))
+
+
+def new_node_text(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> str:
+    """Return the sentence about a successor on another node, empty if it stays."""
+    moving = replacement_reason.moved_disks(want, guest, config_of(guest))
+    if moving or existing_volumes.handed_over(want, guest):
+        return ""  # It waits for the node that has these disks.
+    is_stop_first = _order(builder, want) is ReplacementOrder.STOP_FIRST
+    newest = following.with_version(builder, want)
+    return new_node.text(builder, newest, guest, is_stop_first=is_stop_first)
 
 
 def _cut(
@@ -259,7 +286,7 @@ def _create_successor(
     if shutdown.held is not None:
         return Proposal(steps=tuple(steps), held=shutdown.held)
     created, node = creation.steps[0].action, destination(creation.steps[-1].action)
-    moves = _disk_moves(want, guest, have, moved_disks, created.vmid, unchanged=None)
+    moves = _disk_moves(want, guest, moved_disks, created.vmid, unchanged=None)
     turn = Turn(generation=generation, vmid=created.vmid)
     end = handover.end_turn(builder, want, guest, turn, None)
     start = _start(want, guest, created.vmid, node, None)
@@ -270,10 +297,13 @@ def _until_active(want: DesiredGuest, moved_disks: Sequence[str]) -> DesiredGues
     """Return the desired state of a successor until it is active.
 
     It has no persistent disks and existing volumes yet, and does not start with its node,
-    whatever its template says.
+    whatever its template says. PVE gives no volume to a protected container.
     """
     disks = tuple(disk for disk in want.disks if disk.slot not in moved_disks)
-    return replace(want, disks=disks, options={**want.options, "onboot": "0"})
+    options = {**want.options, "onboot": "0"}
+    if moved_disks:
+        options.pop("protection", None)
+    return replace(want, disks=disks, options=options)
 
 
 def _with_successor(
@@ -290,7 +320,7 @@ def _with_successor(
         return move
     if detach := kept_disks.free_slots(builder, want, guest, successor):
         return Proposal(steps=(detach,))
-    held = _successor_hold(builder, want, guest, have, successor)
+    held = _successor_hold(builder, want, guest, successor)
     if held is not None:
         return Proposal(held=held)
     written, held = _successor_writes(builder, want, guest, successor, later)
@@ -309,9 +339,7 @@ def _with_successor(
         takeover = approved_time.within(builder, want, guest, start[0])
         return replace(takeover, steps=(*written, *takeover.steps))
     shutdown = _shutdown(builder, want, guest, have)
-    moves = _disk_moves(
-        want, guest, have, slots, successor.vmid, unchanged=unchanged_guest(successor)
-    )
+    moves = _disk_moves(want, guest, slots, successor.vmid, unchanged=unchanged_guest(successor))
     held = _half_moved_hold(builder, moves)
     if held is not None:
         return Proposal(held=held)
@@ -362,14 +390,11 @@ def _successor_writes(
 
 
 def _successor_hold(
-    builder: PlanBuilder,
-    want: DesiredGuest,
-    guest: ObservedGuest,
-    have: GuestConfig,
-    successor: ObservedGuest,
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, successor: ObservedGuest
 ) -> Held | None:
     """Return why a replacement can't continue with its successor, None if it can."""
-    held = blockers.continue_hold(builder, want.name, guest, have, successor)
+    held = unsaved_disks.hold(builder, want, guest)
+    held = held or blockers.continue_hold(builder, want.name, guest, successor)
     if held is not None:
         return held
     held = blockers.missing_disk_hold(want, successor, guest)
@@ -467,7 +492,6 @@ def _shutdown(
 def _disk_moves(
     want: DesiredGuest,
     guest: ObservedGuest,
-    have: GuestConfig,
     slots: Sequence[str],
     successor: VmId,
     *,
@@ -477,18 +501,12 @@ def _disk_moves(
 
     ``unchanged`` is the state of the successor that they require, None if it does not exist yet.
     """
-    precondition = replace(precondition_of(have, Power.STOPPED), other_guest=unchanged)
-    return (handover.stay_off(want, guest) if slots else ()) + tuple(
-        ProposedAction(
-            action=ReassignDisk(
-                **on_guest(want.name, guest), slot=slot, successor=successor, digest=""
-            ),
-            reason=f"{slot} is persistent and moves to the new guest {successor}",
-            impact=Impact.NONE,
-            precondition=precondition,
-        )
-        for slot in slots
-    )
+    steps = list(handover.stay_off(want, guest) if slots else ())
+    why = "keeps its data" if swapped_guest.is_ordered(want) else "is persistent"
+    for slot in slots:
+        reason = f"{slot} {why} and moves to the new guest {successor}"
+        steps.append(disk_handover.move(want.name, guest, slot, successor, unchanged, why=reason))
+    return tuple(steps)
 
 
 def _start(

@@ -32,14 +32,20 @@ def with_ordered_backup(
     found = config_of(guest).hardware_id, mark_of(guest).generation
     if found != (order.hardware_id, order.generation):
         return want
+    return with_backup(builder, want, order)
+
+
+def with_backup(builder: PlanBuilder, want: DesiredGuest, order: Restore) -> DesiredGuest:
+    """Return the desired guest as a swap would build it."""
     content = content_of(builder, order.volume)
     source = BackupSource(
         volume=order.volume,
         storage=StorageId(order.storage) if order.storage else None,
         identity=Identity.SUCCESSOR,
         build=restored_options.kept_build(want, content),
-        replaces=guest.vmid,
+        replaces=order.replaces,
         ignores_disk_size=bool(order.ignores_disk_size),
+        keeps=order.kept or (),
     )
     if source.build.endswith(OLD_IMAGE):
         want = environment.left_out(want)

@@ -1,7 +1,8 @@
 """Return from a restored guest to the one that it replaced, because a person ordered it.
 
 This is a replacement whose new guest exists already. The restored guest is marked, stopped, and
-kept like every replaced guest. The previous guest gets the next turn in the line.
+kept like every replaced guest. The previous guest gets the next turn in the line, and then
+the disks that the swap has moved (``returning_disks``).
 """
 
 from collections.abc import Iterable
@@ -26,7 +27,7 @@ from qlop.rules.gates import interruption, late_order
 from qlop.rules.ownership.marks import config_of, mark_of
 from qlop.rules.ownership.ownership import previous
 from qlop.rules.preconditions import availability
-from qlop.rules.replacement import blockers, cancellation, handover
+from qlop.rules.replacement import blockers, cancellation, handover, returning_disks
 
 
 def plan_returns(builder: PlanBuilder, missing: Iterable[DesiredGuest]) -> list[DesiredGuest]:
@@ -69,7 +70,7 @@ def plan_undo(
     held = availability.why_unavailable(builder, want.name, previous) or blockers.ha_hold(
         builder, guest
     )
-    lacking = DiskData(builder, want).undo_hold(previous)
+    lacking = disks_hold(builder, want, guest, previous)
     shutdown = power.plan_power(builder, replace(want, power=Power.STOPPED), guest, have)
     if not (held or lacking):  # Before the guest is marked, so that it stays as it is.
         lacking = interruption.why_not(builder, want.replica, shutdown.steps)
@@ -83,7 +84,8 @@ def plan_undo(
     if mark_of(guest).next_build != build:
         if mark_of(guest).next_build:
             return cancellation.cancel(builder, want, guest, reason)
-        mark = replace(mark_of(guest), next_build=build, moved_disks=())
+        slots = returning_disks.slots(previous, guest)
+        mark = replace(mark_of(guest), next_build=build, moved_disks=slots)
         return Proposal(
             steps=(handover.marking(want.name, guest, mark, reason, Impact.DATA_LOSS),)
         )
@@ -94,6 +96,15 @@ def plan_undo(
     end = handover.end_turn(builder, want, guest, turn, unchanged_guest(previous, None))
     end = replace(end, prepares=False)
     return Proposal(steps=(*shutdown.steps, end))
+
+
+def disks_hold(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, previous: ObservedGuest
+) -> Held | None:
+    """Return why the previous guest would not have all its disks, None if it would."""
+    returning = returning_disks.slots(previous, guest)
+    held = DiskData(builder, want).undo_hold(previous, returning)
+    return held or returning_disks.hold(builder, previous, guest)
 
 
 # Name the way back for a restored guest that has replaced another one, and does not start.

@@ -114,7 +114,7 @@ def test_saved_order_is_read_back(order: Order) -> None:
     [
         pytest.param("{", id="not-json"),
         pytest.param("[]", id="not-an-object"),
-        pytest.param('{"format":4}', id="newer-format"),
+        pytest.param('{"format":5}', id="newer-format"),
         pytest.param('{"format":1,"order":"paint"}', id="incomplete"),
         pytest.param(order_json.encode(FREEZE).replace("freeze", "paint"), id="unknown-kind"),
         pytest.param(order_json.encode(FREEZE).replace("00Z", "00"), id="no-time-zone"),

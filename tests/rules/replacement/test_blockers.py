@@ -10,6 +10,7 @@ from qlop.model.desired.state import BackupSource
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import Upid
 from qlop.model.observed.state import ObservedTask
+from qlop.model.reading import Known
 from qlop.model.verdict import Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.ownership.marks import config_of
@@ -50,7 +51,7 @@ def begin_hold(wanted, guest, template=TEMPLATE):
 
 def continue_hold(guest, new):
     builder = builder_of(guest, new)
-    return blockers.continue_hold(builder, want().name, guest, config_of(guest), new)
+    return blockers.continue_hold(builder, want().name, guest, new)
 
 
 def test_declared_backup_does_not_replace_a_guest_with_a_persistent_disk():
@@ -87,7 +88,7 @@ def test_template_with_a_disk_in_the_persistent_slot_holds_the_replacement():
 def test_disk_that_pve_cannot_reassign_holds_the_replacement(volume, why):
     guest = old(SCSI0, b.disk("scsi1", volume=volume))
 
-    held = blockers.disks_hold(builder_of(guest), guest, config_of(guest), ("scsi1",), "a test")
+    held = blockers.disks_hold(builder_of(guest), guest, ("scsi1",), "a test")
 
     assert why in held.message
 
@@ -97,7 +98,8 @@ def test_only_a_pending_change_of_a_persistent_disk_holds_the_replacement():
 
     def hold(pending):
         have = replace(config_of(guest), pending=frozenset({pending}))
-        return blockers.disks_hold(builder_of(guest), guest, have, ("scsi1",), "a test")
+        changed = replace(guest, config=Known(have))
+        return blockers.disks_hold(builder_of(changed), changed, ("scsi1",), "a test")
 
     assert "scsi1 has a pending change" in hold("scsi1").message
     assert hold("scsi0") is None

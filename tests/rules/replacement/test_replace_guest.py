@@ -344,7 +344,7 @@ def test_disk_in_neither_guest_is_held_as_data_loss() -> None:
 @pytest.mark.parametrize(
     ("existing", "verbs"),
     [
-        pytest.param([old(SCSI0)], ("replace", "clone", "migrate", "start"), id="not-begun"),
+        pytest.param([old(SCSI0)], ("replace", "clone", "start"), id="not-begun"),
         pytest.param([old(SCSI0, next_build=NEW), successor()], ("start",), id="successor-starts-beside-the-old-guest"),
         pytest.param([old(SCSI0, next_build=NEW), successor(power=Power.RUNNING)], ("configure",),
                      id="successor-gets-the-line-first"),

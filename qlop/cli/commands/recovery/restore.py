@@ -31,6 +31,7 @@ from qlop.model.times.local_time import utc_text
 from qlop.model.value_class import value_class
 from qlop.recovery import guest_in_use, restore_orders
 from qlop.recovery.restore_orders import Ignored
+from qlop.rules.replacement import returning_disks
 
 ORDERED_FOR = timedelta(days=1)
 """If the restore fails for that long (no space, no node), it needs a new order."""
@@ -74,6 +75,8 @@ class _GuestOptions:
     backup_storage: str
     """The only storage whose backups may be used. Empty for all."""
     is_swap: bool
+    moves_disks: bool
+    empties_disks: bool
     wants_dumps: bool
     ignores_unreadable: bool
     ignores_disk_size: bool
@@ -108,7 +111,7 @@ def restore(
     nodes, and the node may return later. Both show one plan, ask once, and wait for the result.
     After an interruption, run the same command again.
     """
-    flags.check_node_options()
+    flags.check_node_options(is_swap=swap)
     if files != FileOptions():
         has_guest_options = any((storage, swap, undo, not wait, given.reason))
         name = guest_for_files(name, flags, has_others=has_guest_options)
@@ -124,6 +127,8 @@ def restore(
         target_storage=storage,
         backup_storage=flags.only,
         is_swap=swap,
+        moves_disks=bool(flags.keep_disks),
+        empties_disks=bool(flags.from_backup),
         wants_dumps=flags.dumps,
         ignores_unreadable=flags.ignores_unreadable,
         ignores_disk_size=flags.ignores_disk_size,
@@ -135,6 +140,9 @@ def restore(
     settings = options.settings_of(given.config, given.overrides)
     state = order_options.state_if_possible(given)
     guest = GuestName(state.one_guest(name))
+    for typed in (*(flags.keep_disks or ()), *(flags.from_backup or ())):
+        if state.one_guest(typed) != guest:
+            raise typer.BadParameter(f"--keep-disks and --from-backup must name {guest}")
     if swap or undo:
         running_copy.warn(state, [guest])
     if undo:
@@ -149,7 +157,7 @@ def _undo(settings: Settings, guest: GuestName, asked: _GuestOptions, given: Ord
     chosen_backup.check(cycle, guest)
     want = restore_orders.wanted_guest(cycle, guest)
     order = restore_orders.undo_restore(head, cycle, want)
-    _warn(cycle, want, order.previous, _undo_text(cycle, want))
+    _warn(cycle, want, order.previous, _undo_text(cycle, want, order.previous))
     if asked.is_dry_run:
         return options.CHANGES
     if not asked.is_confirmed:
@@ -189,7 +197,6 @@ def _restore_guest(
         return options.CHANGES
 
     if isinstance(order, Restore):
-        order = _with_accepted_risks(order, asked)
         order = with_dumps(order, dumps)
     order = replace(order, name=guest)
     revocations = _revocations(cycle, want, given)
@@ -269,7 +276,7 @@ def _order_for_missing(
     order = restore_orders.restore_missing(head, cycle, want, backup.volume, asked.target_storage)
     new_uuids = new_identity.uuids_of_missing(cycle.inputs, {want.name: backup.volume})
     terminal.show_on_stderr(new_uuids)
-    return order
+    return _with_accepted_risks(order, asked)
 
 
 def _order_for_swap(
@@ -280,10 +287,23 @@ def _order_for_swap(
     asked: _GuestOptions,
 ) -> Restore:
     """Return the order that replaces a guest by its backup, after a warning and a question."""
-    _warn(cycle, want, None, _loss_text(want.name, backup))
+    order = restore_orders.replace_by_backup(
+        head, cycle, want, backup.volume, asked.target_storage
+    )
+    order, question = restore_orders.with_disk_choice(
+        cycle, want, order, moves=asked.moves_disks, empties=asked.empties_disks
+    )
+    if question is not None:
+        if not asked.is_dry_run:
+            raise CommandError(f"{question.message} Nothing was changed.", question.remedy)
+        terminal.show_note(f"{question.message} {question.remedy}")
+    order = _with_accepted_risks(order, asked)
+    if elsewhere := restore_orders.new_node_text(cycle, want, order):
+        terminal.show_on_stderr([line(Span(f"{elsewhere}.", Tone.WARN))])
+    _warn(cycle, want, None, _loss_text(want.name, backup, order))
     if not (asked.is_confirmed or asked.is_dry_run):
         _confirm(want.name)
-    return restore_orders.replace_by_backup(head, cycle, want, backup.volume, asked.target_storage)
+    return order
 
 
 def _order_for_copy(
@@ -329,19 +349,29 @@ def _swap_text(name: str, backup: ObservedBackup, asked: _GuestOptions) -> str:
     )
 
 
-def _loss_text(name: str, backup: ObservedBackup) -> str:
+def _loss_text(name: str, backup: ObservedBackup, order: Restore) -> str:
     age = age_text(datetime.now(UTC) - backup.taken_at)
+    disks = ""
+    if order.kept:
+        disks += (
+            f" Only {', '.join(order.kept)} moves to the restored guest, with its present data."
+        )
+    if order.emptied:
+        disks += f" The restored guest gets NO data of {', '.join(order.emptied)}."
     return (
-        f"{name} will lose all data from {utc_text(backup.taken_at)} until now ({age})."
+        f"{name} will lose all data from {utc_text(backup.taken_at)} until now ({age}).{disks}"
         " The existing guest is stopped and kept for 7 days at least. To return to it:"
         f" `qlop restore {name} --undo`."
     )
 
 
-def _undo_text(cycle: CycleResult, want: DesiredGuest) -> str:
+def _undo_text(cycle: CycleResult, want: DesiredGuest, previous: VmId) -> str:
+    assert cycle.inputs is not None, "the cluster was read"
     guest = guest_in_use.existing(cycle, want)
+    slots = ", ".join(returning_disks.slots(cycle.inputs.observed.guests[previous], guest))
+    disks = f" Only {slots} returns to guest {previous}, with its present data." if slots else ""
     return (
-        f"{want.name} will lose all data that was written since guest {guest.vmid} is in use."
+        f"{want.name} will lose all data that was written since guest {guest.vmid} is in use.{disks}"
         f" Guest {guest.vmid} is stopped and kept for 7 days at least."
     )
 

@@ -131,7 +131,8 @@ class SiteOptions:
             "--from-backup",
             metavar="NAME",
             help="With --node: restore the backup of this guest or service, although it has a"
-            " replica, was shut down, or would lose a whole disk. May be given several times.",
+            " replica, was shut down, or would lose a whole disk. May be given several times. With"
+            " --swap: start without the data of the disks that the backup lacks.",
         ),
     ] = None
     from_replica: Annotated[
@@ -149,7 +150,8 @@ class SiteOptions:
             "--keep-disks",
             metavar="NAME",
             help="With --node: restore the backup of this guest, but keep its newer disks on shared"
-            " storage. May be given several times.",
+            " storage. May be given several times. With --swap: move the disks that the backup"
+            " lacks to the restored guest.",
         ),
     ] = None
     not_replaced: Annotated[
@@ -171,18 +173,16 @@ class SiteOptions:
         ),
     ] = None
 
-    def check_node_options(self) -> None:
+    def check_node_options(self, *, is_swap: bool) -> None:
         """Raise ``typer.BadParameter`` for an option that needs ``--node``, and lacks it."""
         if self.node is not None:
             return
-        if self.is_node_off or self.from_backup or self.reused:
-            raise typer.BadParameter(
-                "--node-is-off, --from-backup and --reused-address need --node"
-            )
-        if self.from_replica or self.keep_disks:
-            raise typer.BadParameter("--from-replica and --keep-disks need --node")
-        if self.not_replaced:
-            raise typer.BadParameter("--not-replaced needs --node")
+        if self.is_node_off or self.reused:
+            raise typer.BadParameter("--node-is-off and --reused-address need --node")
+        if self.from_replica or self.not_replaced:
+            raise typer.BadParameter("--from-replica and --not-replaced need --node")
+        if (self.from_backup or self.keep_disks) and not is_swap:
+            raise typer.BadParameter("--from-backup and --keep-disks need --node or --swap")
 
 
 def restore_site(

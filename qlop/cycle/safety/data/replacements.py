@@ -34,7 +34,9 @@ from qlop.model.guest.owner_mark import OwnerMark, parse_mark, strip_mark
 from qlop.model.ids import VmId
 from qlop.model.messages.finding import Finding
 from qlop.model.observed.state import GuestConfig
+from qlop.model.orders.orders import Restore
 from qlop.model.plan.plan import Plan, PlanInput, PlannedAction
+from qlop.model.plan.relocation import valid_orders
 
 
 def check_replacements(inputs: PlanInput, plan: Plan) -> Iterator[Finding]:
@@ -169,7 +171,7 @@ def _check_marking(
     states_loss = planned.impact is Impact.DATA_LOSS
     # For a restore, the order decides the source and the disks, not the manifest.
     if is_ordered_swap(inputs, planned):
-        if not states_loss or not _moves_only_agreed_disks(inputs, action):
+        if not states_loss or not _moves_only_agreed_disks(inputs, managed, planned, action):
             yield refused(planned, "data-loss", "loses data, but its impact does not say so")
         return
 
@@ -201,12 +203,18 @@ def _without_replacement(mark: OwnerMark) -> OwnerMark:
     return replace(mark, next_build="", moved_disks=(), line=mark.line[1:])
 
 
-def _moves_only_agreed_disks(inputs: PlanInput, action: MarkForReplacement) -> bool:
-    """Return whether a restore moves no disks but those that the order for a dead node keeps."""
-    order = inputs.orders.relocations.get(action.vmid)
-    if order is None or order.kept is None:
-        return not action.moved_disks
-    return all(slot in order.kept for slot in action.moved_disks)
+def _moves_only_agreed_disks(
+    inputs: PlanInput, managed: Managed, planned: PlannedAction, action: MarkForReplacement
+) -> bool:
+    """Return whether a restore moves only the disks that an order keeps, or an undo returns."""
+    relocation = inputs.orders.relocations.get(action.vmid)
+    order = valid_orders(inputs).restores.get((planned.service, planned.index))
+    agreed = set(relocation.kept or ()) if relocation is not None else set()
+    if isinstance(order, Restore):
+        agreed.update(order.kept or ())
+    elif order is not None and order.previous in managed:
+        agreed.update(managed[order.previous].mark.moved_disks)
+    return agreed.issuperset(action.moved_disks)
 
 
 def _may_replace_unknown_source(want: DesiredGuest, planned: PlannedAction) -> bool:

@@ -11,6 +11,7 @@ from qlop.cycle.safety.identity.lineage import last_turn
 from qlop.cycle.safety.managed_guests import ManagedGuest
 from qlop.model.action.action import ConfigureGuest, ReassignDisk
 from qlop.model.desired.change_policy import ReplacementOrder
+from qlop.model.desired.source_name import is_restored
 from qlop.model.guest.guest import Power
 from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.ids import VmId
@@ -116,7 +117,9 @@ def check_disk_move(
     old = managed.get(action.vmid)
     if old is None:
         return  # The check of the ownership refuses this action.
-    if not old.mark.next_build or action.slot not in _disks_to_give(old):
+    is_return = _is_return(managed, old, action)
+    is_listed = bool(old.mark.next_build) and action.slot in _disks_to_give(old)
+    if not (is_return or is_listed):
         yield refused(planned, "carried", "moves a disk that must not be moved")
 
     if old.guest.power is not Power.STOPPED and action.vmid not in shut_down:
@@ -137,8 +140,20 @@ def check_disk_move(
         if required is None or not _has_same_identity(required, target):
             yield refused(planned, "premise", "expects another successor than there is")
 
+    if is_return:
+        return
     if target_mark is None or not _is_successor_of(target_mark, old.mark):
         yield refused(planned, "carried", "moves a disk to a guest that is not the successor")
+
+
+def _is_return(managed: Managed, holder: ManagedGuest, action: ReassignDisk) -> bool:
+    """Return whether the guest in use gets back a disk that it has given away in a swap."""
+    for owner in other_guests(managed, replica_of(holder.mark), action.vmid):
+        if owner.guest.vmid == action.successor and is_restored(owner.mark.next_build):
+            turn = last_turn([holder, owner])
+            is_in_use = turn is not None and turn.vmid == action.successor
+            return is_in_use and action.slot in owner.mark.moved_disks
+    return False
 
 
 def _is_successor_of(new: OwnerMark, old: OwnerMark) -> bool:
