@@ -11,11 +11,15 @@ on:
 jobs:
   gate:
     runs-on: docker
-    timeout-minutes: 120
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        options: [--fresh, --gate --part 1/4, --gate --part 2/4, --gate --part 3/4, --gate --part 4/4]
     container:
       image: node:26-bookworm  # Debian 12 with git, and with Node.js for the checkout
     steps:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-      - run: .ci/run
+      - run: scripts/test ${{ matrix.options }}

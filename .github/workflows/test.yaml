@@ -11,7 +11,11 @@ permissions:
 jobs:
   gate:
     runs-on: ubuntu-latest
-    timeout-minutes: 120
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        options: [--fresh, --gate --part 1/4, --gate --part 2/4, --gate --part 3/4, --gate --part 4/4]
     container:
       image: debian:12
       # The tests make namespaces of their own, and leave orphans when they kill a daemon.
@@ -24,7 +28,7 @@ jobs:
           persist-credentials: false
       - name: Give the checkout to root, because git refuses that of another user
         run: chown -R root:root .
-      - run: .ci/run
+      - run: scripts/test ${{ matrix.options }}
 
   image:
     runs-on: ubuntu-latest

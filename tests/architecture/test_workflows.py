@@ -25,7 +25,11 @@ def test_workflow_is_valid_and_runs_the_gate(workflow):
     jobs = yaml.safe_load((ROOT / workflow).read_text())["jobs"]
 
     assert faults_of(workflow) == (0, "")
-    assert jobs["gate"]["steps"][-1] == {"run": ".ci/run"}
+    assert jobs["gate"]["steps"][-1] == {"run": "scripts/test ${{ matrix.options }}"}
+    short, *parts = jobs["gate"]["strategy"]["matrix"]["options"]
+    assert short == "--fresh"
+    assert parts == [f"--gate --part {number + 1}/{len(parts)}" for number in range(len(parts))]
+    assert parts
 
 
 @pytest.mark.parametrize("workflow", RELEASES)

@@ -17,10 +17,15 @@ def main() -> int:
     choice.add_argument("--failed", action="store_true")
     choice.add_argument("--fresh", action="store_true")
     choice.add_argument("--shard", action="append", default=[])
+    choice.add_argument("--part", type=_part)
     options = parser.parse_args()
 
     folder = Path("build/tests", f"{options.suite}-{options.seed}")
     run = Run(commands=_commands(options.suite, options.seed), folder=folder, seed=options.seed)
+    if options.part:
+        options.shard = [*run.commands][options.part]
+        if not options.shard:
+            parser.error("this part has no shard")
     for name in options.shard:
         if name not in run.commands:
             parser.error(f"no shard is called {name}. These exist: {', '.join(run.commands)}")
@@ -47,8 +52,18 @@ def main() -> int:
     return 0
 
 
+def _part(text: str) -> slice:
+    """Return the shards that ``2/4`` means: each fourth one, beginning with the second."""
+    number, parts = map(int, text.split("/"))
+    if not 1 <= number <= parts:
+        raise ValueError(text)
+    return slice(number - 1, None, parts)
+
+
 def _commands(suite: str, seed: int) -> dict[str, list[str]]:
     commands = {}
+    if suite != table.GATE:
+        commands["code"] = ["scripts/check", "--fast"]
     for name, places in table.SUITES[suite].items():
         program = [sys.executable]
         if suite == table.ALL and not all(place.startswith(table.UNMEASURED) for place in places):

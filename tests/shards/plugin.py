@@ -4,6 +4,7 @@ import ctypes
 import faulthandler
 import os
 import signal
+from collections import Counter
 from pathlib import Path
 
 import coverage
@@ -13,6 +14,7 @@ from tests.shards import table
 from tests.shards.run import FAILURES
 
 _PR_SET_PDEATHSIG = 1
+_COSTLY_TESTS = 10
 _CLEAN_UP_S = 10
 """After this time, the shard of a killed run ends even if its fixtures hang."""
 
@@ -57,12 +59,13 @@ class _Shard:
 
 
 class _InRun:
-    """Prints each failure at once, and ends when the run is killed."""
+    """Prints each failure at once and the costly tests at last. Ends when the run is killed."""
 
     def __init__(self, screen: int) -> None:
         os.set_inheritable(screen, False)
         self._screen = screen
         self._has_ended = False
+        self._cpu_s: Counter[str] = Counter()
 
     def pytest_sessionstart(self, session: pytest.Session) -> None:
         def interrupt(*_: object) -> None:
@@ -76,7 +79,33 @@ class _InRun:
 
     def pytest_runtest_logreport(self, report: pytest.TestReport | pytest.CollectReport) -> None:
         if report.failed and not self._has_ended:
-            with os.fdopen(self._screen, "w", errors="replace", closefd=False) as screen:
-                screen.write(f"\nFAILED {report.nodeid}\n{report.longreprtext}\n")
+            self._show(f"\nFAILED {report.nodeid}\n{report.longreprtext}\n")
 
     pytest_collectreport = pytest_runtest_logreport
+
+    @pytest.hookimpl(wrapper=True)
+    def pytest_runtest_protocol(self, item: pytest.Item):
+        before_s = _cpu_s()
+        try:
+            return (yield)
+        finally:
+            self._cpu_s[item.nodeid] = _cpu_s() - before_s
+
+    def pytest_sessionfinish(self, session: pytest.Session) -> None:
+        if self._has_ended:
+            return
+        shard = session.config.getoption("shard") or "this shard"
+        text = f"The most costly tests of {shard}, in CPU time:\n"
+        for test, seconds in self._cpu_s.most_common(_COSTLY_TESTS):
+            text += f"{seconds:7.1f} s  {test}\n"
+        self._show(text)
+
+    def _show(self, text: str) -> None:
+        with os.fdopen(self._screen, "w", errors="replace", closefd=False) as screen:
+            screen.write(text)
+
+
+def _cpu_s() -> float:
+    """Return the CPU time of this process and of its ended children."""
+    times = os.times()
+    return times.user + times.system + times.children_user + times.children_system

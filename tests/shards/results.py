@@ -18,6 +18,7 @@ class Result:
     tree: str
     seed: int
     seconds: float
+    cpu_s: float
     last_line: str
 
     def is_green_on(self, tree: str) -> bool:

@@ -14,7 +14,7 @@ from tests.shards.results import Result
 from tests.time_limits import SHARES_PROCESSOR
 
 FAILURES = "QLOP_TEST_FAILURES"
-"""The variable with the descriptor to which a shard writes each failure at once."""
+"""The variable with the descriptor to which a shard writes its failures and its costly tests."""
 _LAST_LINES = 30
 
 
@@ -75,10 +75,10 @@ class Run:
                     started = self._start(waiting.pop(0))
                     running[started.process.pid] = started
                     continue
-                pid, status = os.wait()
+                pid, status, usage = os.wait3(0)
                 if ended := running.pop(pid, None):
                     ended.process.returncode = os.waitstatus_to_exitcode(status)
-                    self._store(ended)
+                    self._store(ended, cpu_s=usage.ru_utime + usage.ru_stime)
 
     def _start(self, name: str) -> _Started:
         # A process of a killed run may still write to the old log.
@@ -101,7 +101,7 @@ class Run:
             )
         return _Started(name=name, process=process, tree=tree, began_s=time.monotonic())
 
-    def _store(self, ended: _Started) -> None:
+    def _store(self, ended: _Started, cpu_s: float) -> None:
         lines = self.log(ended.name).read_text(errors="replace").splitlines() or [""]
         is_unchanged = results.current_tree() == ended.tree
         result = Result(
@@ -109,6 +109,7 @@ class Run:
             tree=ended.tree if is_unchanged else results.UNKNOWN,
             seed=self.seed,
             seconds=time.monotonic() - ended.began_s,
+            cpu_s=cpu_s,
             last_line=lines[-1],
         )
         results.write(self.folder / f"{ended.name}.json", result)
@@ -123,7 +124,8 @@ class Run:
             return f"{name:<18} not run"
         word = "passed" if result.has_passed else "FAILED"
         counts = result.last_line.partition(" in ")[0]
-        return f"{name:<18} {word}  {result.seconds:4.0f} s  tree {result.tree[:9]}  {counts}"
+        times = f"{result.seconds:4.0f} s  CPU {result.cpu_s:4.0f} s"
+        return f"{name:<18} {word}  {times}  tree {result.tree[:9]}  {counts}"
 
 
 def say(*lines: str) -> None:

@@ -10,6 +10,8 @@ import psutil
 import pytest
 
 from tests.e2e.served import wait_until
+from tests.shards import __main__ as runner
+from tests.shards import table
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]  # starts git and pytest
 
@@ -31,6 +33,15 @@ def test_hangs():
     if not os.path.exists("build/pid"):
         pathlib.Path("build/pid").write_text(str(os.getpid()))
         signal.pause()
+"""
+ONE_COSTLY_TEST = """
+import pytest, time
+
+@pytest.mark.parametrize("seconds", [*[0] * 6, 1, *[0] * 6])
+def test_works(seconds):
+    end = time.process_time() + seconds
+    while time.process_time() < end:
+        pass
 """
 
 
@@ -123,6 +134,30 @@ def test_shard_that_ran_during_an_edit_counts_for_neither_tree():
     Path("new.py").unlink()
 
     assert run() == (0, "c")
+
+
+def test_parts_together_run_each_shard_once():
+    assert run("--part", "1/2") == (0, "ac")
+    assert run("--part", "2/2") == (0, "b")
+    assert run("--part", "3/2") == run("--part", "0/2") == run("--part", "4/4") == (2, "")
+
+
+def test_shard_prints_its_cpu_time_and_its_ten_most_costly_tests():
+    Path("test_it.py").write_text(ONE_COSTLY_TEST)
+    shard("b", f"exec {sys.executable} -m pytest -p tests.shards.plugin -p no:cacheprovider")
+
+    assert run("--shard", "b") == (0, "b")
+    costly = re.findall(r"(?m)^ +([\d.]+) s  test_it.py::(.+)$", screen())
+    assert len(costly) == 10
+    assert costly[0][1] == "test_works[1]"
+    assert 0.9 <= float(costly[0][0]) <= int(re.search(r"(?m)^b .* CPU +(\d+) s", screen())[1]) + 1
+
+
+def test_checks_of_the_code_are_a_shard_of_the_short_run_and_of_all():
+    checks = {suite: runner._commands(suite, 1).get("code") for suite in table.SUITES}  # noqa: SLF001
+
+    fast = ["scripts/check", "--fast"]
+    assert checks == {"short": fast, "gate": None, "all": fast}
 
 
 def test_short_run_begins_again_after_it_has_passed():
