@@ -65,6 +65,17 @@ def test_all_dependencies_are_pinned() -> None:
             ]
 
 
+def test_each_dependency_of_development_is_pinned_in_the_file_of_its_group() -> None:
+    groups = tomllib.loads((ROOT / "pyproject.toml").read_text())["dependency-groups"]
+
+    assert {*groups, "base", "mcp"} == {file.stem for file in FILES}
+    for group, lines in groups.items():
+        text = (ROOT / f"requirements/{group}.txt").read_text()
+        pinned = pins(f"{group}.txt", *re.findall(r"(?m)^-r (.+)$", text))
+        for wanted in map(Requirement, lines):
+            assert wanted.specifier.contains(pinned[canonicalize_name(wanted.name)]), wanted
+
+
 @pytest.mark.parametrize(
     "file",
     # The short run does not install the packages of the documentation.
