@@ -70,9 +70,6 @@ class LiveValues:
         self._inherited, self._want, self._replicas = inherited, want, replicas
         guest, self._have = live
         self._live = export_spec(guest, replace(self._have, pending=frozenset())).spec
-        if entrypoint := self._have.options.get("entrypoint"):
-            edit = Edit(Verb.PUT, ("container", "entrypoint"), str(entrypoint))
-            self._live = _mapping(edit.applied(self._live))
 
     def take(self, names: Collection[str]) -> None:
         """Add the edits for these fields."""

@@ -12,7 +12,7 @@ from qlop.manifest.export import devices
 from qlop.manifest.export.option_reader import OptionReader
 from qlop.manifest.schema.service import ServiceSpec
 from qlop.manifest.yaml.positions import Yaml
-from qlop.model.guest import manifest_keys
+from qlop.model.guest import manifest_keys, variables
 from qlop.model.guest.guest import GuestKind, OptionValue, Power
 from qlop.model.guest.option import base_of
 from qlop.model.observed.state import GuestConfig, ObservedGuest
@@ -41,7 +41,7 @@ class ExportedSpec:
 
     ``pending`` are options with a new value that waits for a restart. They are not in ``spec``, so
     that qlop does not restart the guest. ``unsupported`` are options that manifests can't have.
-    ``related`` is what PVE keeps for the guest beside its options.
+    ``related`` is what else PVE keeps for the guest.
     """
 
     spec: dict[str, Yaml]
@@ -65,16 +65,15 @@ def export_spec(guest: ObservedGuest, config: GuestConfig) -> ExportedSpec:
         **({} if guest.pool is None else {"pool": guest.pool}),
     }
     related = {"snapshots": "parent" in config.options, "HA resource": bool(guest.ha_state)}
-    config = _without(config, pending)
+    related["env: a variable may be a secret"] = variables.OPTION in config.options
+    config = _without(config, pending | {variables.OPTION})
     options = {**_IF_ABSENT[guest.kind], **config.options}
     reader = OptionReader(
         guest=guest,
         left={key: value for key, value in options.items() if key not in _INTERNAL},
         spec=spec,
     )
-    table = {**option_map.OWN[guest.kind], **manifest_keys.SHARED[guest.kind]}
-    table.pop("entrypoint", None)  # It is usually the image's, and may not fit its next tag.
-    reader.take(table)
+    reader.take({**option_map.OWN[guest.kind], **manifest_keys.SHARED[guest.kind]})
     reader.take(manifest_keys.DNS)
     spec.setdefault("memory", DEFAULT_MEMORY)
     if isinstance(agent := spec.get("agent"), dict):

@@ -19,15 +19,17 @@ from qlop.manifest.inherit.resolve import Resolver
 from qlop.manifest.load import Loaded, load
 from qlop.manifest.schema.validate import Entry
 from qlop.manifest.schema.values.pve_limits import LABEL_LENGTH_MAX, LABEL_PATTERN
-from qlop.manifest.yaml.paths import value_at, without
+from qlop.manifest.yaml.paths import put, value_at, without
 from qlop.manifest.yaml.positions import Path, Yaml, path_text
 from qlop.model.desired.manifest_files import SourceTree
+from qlop.model.guest import manifest_keys
 from qlop.model.guest.added_checks import AddedChecks
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.source_file import DEFAULT_STORAGE
 from qlop.model.ids import ClusterName, GuestName, VmId
 from qlop.model.messages.finding import Finding, Severity
 from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.plan.change_text import PRIVATE
 from qlop.model.reading import Known
 from qlop.model.times import zones
 from qlop.model.value_class import value_class
@@ -96,7 +98,7 @@ class _Draft:
     full: dict[str, Yaml]
     asks_by_hand: bool
     lacks_notes: bool = False
-    ignores_notes: bool = False
+    ignored: list[str] = field(default_factory=list)
     not_overridden: set[Path] = field(default_factory=set)
     left_out: list[str] = field(default_factory=list)
     _text: str = ""
@@ -108,8 +110,8 @@ class _Draft:
         changes: dict[str, Yaml] = {}
         if self.asks_by_hand and value_at({**self.base.spec}, ("changes", "byHand")) is None:
             changes["byHand"] = "ask"
-        if self.ignores_notes:  # Otherwise the inherited text would overwrite them.
-            changes["fields"] = {_NOTES: "ignore"}
+        if self.ignored:  # Otherwise the inherited values would overwrite them.
+            changes["fields"] = dict.fromkeys(self.ignored, "ignore")
         if changes:
             own["changes"] = changes
         if isinstance(health := own.get("health"), list):
@@ -159,14 +161,25 @@ class _Draft:
 
     def leave_out_notes(self) -> None:
         """Leave the notes to PVE. They often contain passwords, which git would keep for ever."""
-        notes = self.full.get(_NOTES)
-        inherited = self.base.spec.get(_NOTES)
-        if not notes or notes == inherited:
-            return
-        self.lacks_notes = self.leave_out((_NOTES,), "notes often contain passwords")
+        self.lacks_notes = self._leave_to_pve(_NOTES, (_NOTES,), "notes often contain passwords")
+
+    def leave_out_private(self) -> None:
+        """Leave the options to PVE whose values no plan shows."""
+        for option, (key, _) in manifest_keys.SHARED[self.guest.kind].items():
+            if option in PRIVATE:
+                self._leave_to_pve(option, tuple(key.split(".")), "it may contain a secret")
+
+    def _leave_to_pve(self, option: str, path: Path, why: str) -> bool:
+        """Remove a value that is not the inherited one. Return whether the guest has such a value."""
+        value = value_at(self.full, path)
+        inherited = value_at({**self.base.spec}, path)
+        if not value or value == inherited:
+            return False
+        self.leave_out(path, why)
         if inherited is not None:
-            self.full[_NOTES] = inherited
-            self.ignores_notes = True
+            put(self.full, path, inherited)
+            self.ignored.append(option)
+        return True
 
     def text(self) -> str:
         if not self._text:
@@ -255,6 +268,7 @@ def export(
         )
         if not with_notes:
             drafts[name].leave_out_notes()
+        drafts[name].leave_out_private()
         drafts[name].leave_out_cards_without_bridge()
         if checks and guest.vmid in checks:
             drafts[name].add(checks[guest.vmid])

@@ -21,6 +21,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import OWN_TAG
 from qlop.model.history.by_hand import HandState
 from qlop.model.messages.finding import Severity
+from qlop.model.plan.change_text import PRIVATE
 from qlop.model.plan.plan import NOTES, Change
 from qlop.model.secrets.masking import Masker
 from qlop.model.secrets.secret import PASSWORD_OPTION
@@ -198,6 +199,8 @@ class _Keeper:
         reason = _REASONS.get(name, "the service can't say this. Edit its manifest or profile")
         if name == NOTES and self._is_withheld(name):
             reason = "notes often contain passwords. To write them, add --notes to `qlop keep`"
+        elif name in PRIVATE:
+            reason = "it may contain a secret. Edit this key in the manifest yourself"
         elif self._is_withheld(name):
             reason = "its value looks like a secret"
         return f"Not written: {name}, because {reason}."
@@ -247,6 +250,8 @@ class _Keeper:
     def _is_withheld(self, name: str) -> bool:
         if name == NOTES:
             return not self._wishes.notes
+        if name in PRIVATE:
+            return True
         value = fields.value_of(self._guest, config_of(self._guest), name)
         return Masker().masked(value) != value
 

@@ -38,7 +38,17 @@ from tests.virtual_time import VirtualClock
 _COMMENT = "# Budi:\tleave this alone\n"
 _ROUNDS = 3
 """A reboot may need a second approval, and the record in the notes follows it."""
-_NOT_IN_MANIFESTS = ("cipassword", "env.", "lxc", "unprivileged", "arch", "efidisk", "tpmstate")
+_NOT_IN_MANIFESTS = (
+    "cipassword",
+    "env.",
+    "args",
+    "entrypoint",
+    "lxc",
+    "unprivileged",
+    "arch",
+    "efidisk",
+    "tpmstate",
+)
 """Secrets, and what PVE's interface can't change."""
 _NEEDED = ("scsi0", "net0")
 """The system disk, and the NIC that identifies a container."""

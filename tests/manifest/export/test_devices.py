@@ -16,7 +16,6 @@ VM = {
     "affinity": "0-3,8",
     "hugepages": "1024",
     "localtime": 1,
-    "args": "-cpu 'host,kvm=off'",
     "audio0": "device=intel-hda,driver=none",
     "spice_enhancements": "videostreaming=all",
     "hostpci0": "0000:00:02,pcie=1,x-vga=1,romfile=igd.rom,vendor-id=0x8086",
@@ -36,7 +35,6 @@ CONTAINER = {
     "rootfs": "nas:subvol-100-disk-0,size=0T",
     "mp0": "nas:subvol-999-photos,mp=/photos,size=0T",
     "dev1": "/dev/dri/renderD128,gid=104,mode=0660,deny-write=1",
-    "lxc": [["lxc.cap.drop", ""], ["lxc.mount.entry", "/a a none bind,create=dir"]],
 }
 
 

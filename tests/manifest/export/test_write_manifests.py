@@ -164,7 +164,7 @@ def test_privileged_container_says_so() -> None:
 
     found = exported(guest)
 
-    assert spec_of(found)["container"] == {"unprivileged": False, "lxc": ["lxc.idmap = u 0 1 1"]}
+    assert spec_of(found)["container"] == {"unprivileged": False}
 
 
 def test_facts_in_the_name_of_a_volume_are_written_or_named() -> None:
@@ -488,3 +488,51 @@ def test_notes_are_left_to_pve(defaults: str) -> None:
     (written,) = found.manifests
     assert (written.lacks_notes, "Hunter2" in written.text) == (True, False)
     assert ("description: ignore" in written.text) is (defaults != "{}")
+
+
+@pytest.mark.parametrize("is_inherited", [False, True])
+@pytest.mark.parametrize(
+    ("kind", "option", "value", "default"),
+    [
+        (GuestKind.VM, "args", "-x melati", "vm: {args: -x team}"),
+        (
+            GuestKind.CONTAINER,
+            "entrypoint",
+            "/a melati",
+            "container: {container: {entrypoint: /a}}",
+        ),
+        (
+            GuestKind.CONTAINER,
+            "lxc",
+            "lxc.environment = PW=melati",
+            "container: {container: {lxc: [lxc.environment = A=b]}}",
+        ),
+    ],
+)
+def test_private_options_are_left_to_pve(kind, option, value, default, is_inherited) -> None:
+    cluster = "apiVersion: qlop/v1\nkind: Cluster\nmetadata: {name: lab}\nspec: {nodes: [pve1]}\n"
+    kind_name, _, keys = default.partition(": ")
+    profile = (
+        "---\napiVersion: qlop/v1\nkind: Profile\nmetadata: {name: team}\n"
+        f"spec: {{type: {kind_name}, {keys[1:]}\n"
+    )
+    guest = unmanaged(kind=kind, options={option: value})
+
+    found = export([guest], trees.tree(cluster + profile), profiles=["team"] * is_inherited)
+
+    (written,) = found.manifests
+    assert "melati" not in written.text
+    assert f"{option}: it may contain a secret" in written.text
+    assert (f"{option}: ignore" in written.text) is is_inherited
+    assert "DIFFERENT" not in written.text
+
+
+def test_variables_are_left_out_and_not_called_unsupported() -> None:
+    cluster = "apiVersion: qlop/v1\nkind: Cluster\nmetadata: {name: lab}\nspec: {nodes: [pve1]}\n"
+    guest = unmanaged(kind=GuestKind.CONTAINER, options={"env": "PW=melati"})
+
+    (written,) = export([guest], trees.tree(cluster)).manifests
+
+    assert "unchanged: env: a variable" in written.text
+    assert "melati" not in written.text
+    assert "Not supported" not in written.text
