@@ -47,15 +47,29 @@ def test_copy_starts_beside_its_original_only_after_an_approval(tmp_path):
         site.sleep_through(60)
         assert addresses(site, "staging") == addresses(site, "erp-app") == ["10.10.20.104"]
 
-        site.do(f"guest {site.guest('staging').vmid} crash", wait_s=90)
-        assert site.guest("staging").is_running
-
         site.sleep_through(300)
         assert site.told("run with the same IP address")
         site.forget_messages()
         site.guest("staging").run.addresses = {"eth0": "10.10.20.204/24"}
         site.sleep_through(420)
         assert site.titles("Resolved")
+
+        site.do(f"guest {site.guest('staging').vmid} crash", wait_s=90)
+        assert site.guest("staging").is_running
+
+
+def test_copy_of_a_container_asks_in_the_network_of_its_original(tmp_path):
+    with adopted(tmp_path, "wiki") as site:
+        shown = " ".join(site.type("qlop new staging --copy-of wiki --yes").split())
+        site.push("Add a copy")
+        site.sleep_through(300)
+        assert not site.guest("staging").is_running
+        assert "qlop asks before it starts the copy" in shown
+        assert site.told("passwords and the scheduled jobs of wiki")
+
+        site.type(re.findall(r"qlop approve [0-9a-f]{8}", site.type("qlop explain staging"))[0])
+        site.sleep_through(60)
+        assert site.guest("staging").is_running
 
 
 def test_new_vm_waits_until_a_commit_gives_it_a_free_address(tmp_path):

@@ -19,7 +19,7 @@ def test_copy_runs_in_another_network_without_the_care_for_production(guide: Gui
     with adopted(tmp_path, "erp-app", "wiki") as site:
         site.add("cluster", "defaults: {backup: {schedule: '02:30', storage: nas}}")
         beside = said(site, "qlop new beside --copy-of erp-app --dry-run")
-        assert "The copy keeps the address of erp-app" in beside
+        assert "The copy is in the network of erp-app" in beside
 
         shown = said(site, guide.take().strip())
         assert "2026-11-30 00:30 UTC, made 3" in shown

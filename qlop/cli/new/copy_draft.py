@@ -78,16 +78,16 @@ def _card(theirs: Spec, wishes: Wishes, *, is_vm: bool) -> Spec:
 
 
 def show_notes(original: Original, copy: Spec) -> None:
-    """Say which data the copy gets, and warn if it keeps an address beside its original."""
+    """Say which data the copy gets, and warn if it is in the network of its original."""
     show_data(original)
     if copy["backup"] == _NO_BACKUP:
         terminal.show_note("qlop makes no backups of the copy, and raises no alarm about that.")
     theirs = {_network(card) for card in mappings(original.spec.get("networks"))}
-    kept = (card for card in mappings(copy["networks"]) if "address" not in card)
-    if not theirs.isdisjoint(map(_network, kept)):
+    if not theirs.isdisjoint(map(_network, mappings(copy["networks"]))):
         next_steps.warn(
-            f"The copy keeps the address of {original.name}, and is in the same network. So qlop"
-            " asks before it starts the copy. To give it another network, use --vlan or --bridge."
+            f"The copy is in the network of {original.name}. It keeps its passwords and jobs, and"
+            " perhaps its address. So qlop asks before it starts the copy. To give it another"
+            " network, use --vlan or --bridge."
         )
 
 

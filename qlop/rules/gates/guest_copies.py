@@ -1,9 +1,10 @@
-"""Ask before a copy enters the network of its original, perhaps with the same address.
+"""Ask before a copy enters the network of its original.
 
-A stopped original asks too, because nothing holds its next start.
+It has the passwords and the jobs of that guest, and perhaps its address. A stopped original asks too,
+because nothing holds its next start.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from qlop.model.action.action import ConfigureGuest, RestoreGuest, StartGuest
@@ -38,14 +39,16 @@ def ask_before_starts(builder: PlanBuilder) -> None:
         first = next(filter(_lets_start, chain), None)
         if want is None or first is None or not is_first_start(builder, want, chain):
             continue
-        found = _clash(builder, want, _saved(builder, want), cards_at_start(builder, want, chain))
+        cards = cards_at_start(builder, want, chain)
+        clash = _clash(builder, want, _saved(builder, want), cards)
+        found = clash or _beside_original(builder, want, cards)
         if found is None:
             continue
         start = next((one for one in chain if isinstance(one.action, StartGuest)), None)
         if start is None:
             builder.hold_from(subject, first.id, _start_at_boot_hold(*found))
             continue
-        request = _request(builder, want, start, *found)
+        request = _request(builder, want, start, *clash) if clash else _jobs_request(start, *found)
         if held := _require(builder, request, "to start the copy"):
             builder.hold_from(subject, first.id, held)
 
@@ -170,6 +173,23 @@ def _clash(
     return None
 
 
+def _beside_original(
+    builder: PlanBuilder, want: DesiredGuest, cards: Sequence[PlannedCard]
+) -> tuple[PlannedCard, ObservedGuest] | None:
+    """Return a card of a copy, and its original in that network. Copies may share a network."""
+    original = copies.vmid_in(copies.backup_of(want))
+    for other in _relatives(builder, want, _saved(builder, want)):
+        replica = builder.replicas.get(other.vmid)
+        copied = copies.backup_of(builder.wanted.get(replica) if replica else None)
+        if other.vmid != original and copies.vmid_in(copied) == original:
+            continue
+        networks = {claim[1:] for claim in _claims(builder, other) or ()}
+        for card in cards:
+            if card.is_connected and card.network in networks:
+                return card, other
+    return None
+
+
 def _relatives(
     builder: PlanBuilder, want: DesiredGuest, saved: GuestConfig | None
 ) -> Iterator[ObservedGuest]:
@@ -221,18 +241,30 @@ def _request(
     shared = _shared_address(builder, card, other)
     cure = f"Or remove or change {shared} in the manifest." if shared else _other_address(want)
     when = f"when {other.name or 'that guest'} starts" if other.power is Power.STOPPED else "then"
-    elsewhere = (
-        f"Give {card.slot} another vlan or bridge in the manifest, or write power: stopped."
-    )
+    condition = "Approve only if DHCP or cloud-init gives the copy another address."
     return replace(
         start,
         reason=f"{_danger(builder, card, other)}. Users may reach the wrong guest {when}",
         impact=Impact.DISCONNECT,
-        hints=(
-            f"Approve only if DHCP or cloud-init gives the copy another address. {elsewhere} {cure}",
-        ),
+        hints=(f"{condition} {_elsewhere(card)} {cure}",),
         endangers_others=True,
     )
+
+
+def _jobs_request(start: PlannedAction, card: PlannedCard, other: ObservedGuest) -> PlannedAction:
+    """Return the start of a copy that has an address of its own, with its danger."""
+    return replace(
+        start,
+        reason=f"the copy has the passwords and the scheduled jobs of {other.name or other.vmid},"
+        f" and both are on {network_text(card.network)}",
+        impact=Impact.DISCONNECT,
+        hints=(f"Approve only if the copy may reach the servers there. {_elsewhere(card)}",),
+        endangers_others=True,
+    )
+
+
+def _elsewhere(card: PlannedCard) -> str:
+    return f"Give {card.slot} another vlan or bridge in the manifest, or write power: stopped."
 
 
 def _shared_address(builder: PlanBuilder, card: PlannedCard, other: ObservedGuest) -> str:
@@ -265,8 +297,8 @@ def _require(builder: PlanBuilder, request: PlannedAction, what: str) -> Held | 
 def _start_at_boot_hold(card: PlannedCard, other: ObservedGuest) -> Held:
     return Held(
         reason=Hold.ADDRESS_IN_USE,
-        message=f"With onBoot, the next boot of its node would start the copy, perhaps with the"
-        f" address of {other.name or other.vmid}. Both are on {network_text(card.network)}.",
+        message=f"With onBoot, the next boot of its node would start the copy beside"
+        f" {other.name or other.vmid}. Both are on {network_text(card.network)}.",
         remedy=f"Write onBoot: false in the manifest, or give {card.slot} another vlan or bridge.",
     )
 

@@ -1,4 +1,4 @@
-"""A copy that may keep the address of its original asks before its first start."""
+"""A copy in the network of its original asks before its first start."""
 
 from dataclasses import replace
 
@@ -62,6 +62,7 @@ def source_of(
         pytest.param({"other": replace(ERP, vmid=300)}, id="original-with-another-vmid"),
         pytest.param({"options": OWN_ADDRESS}, id="backup-without-cloud-init"),
         pytest.param({"saved": WITH_DRIVE}, id="cloud-init-without-address"),
+        pytest.param({"saved": WITH_DRIVE, "options": OWN_ADDRESS}, id="own-address"),
         pytest.param(
             {"other": STOPPED, "saved": WITH_DRIVE, "options": OWN_ADDRESS, "mac": ERP_MAC},
             id="mac-of-stopped-original",
@@ -80,7 +81,6 @@ def test_copy_asks(given):
     [
         pytest.param({"tag": "99"}, id="other-vlan"),
         pytest.param({"link_down": "1"}, id="link-down"),
-        pytest.param({"saved": WITH_DRIVE, "options": OWN_ADDRESS}, id="cloud-init"),
         pytest.param({"unstarted": ""}, id="has-run"),
         pytest.param(
             {
@@ -96,6 +96,20 @@ def test_copy_asks(given):
 )
 def test_copy_starts(given):
     assert "start" in planning.verbs(plan_of(**given), "staging")
+
+
+@pytest.mark.parametrize(("vmid", "asks"), [(10002, False), (104, True)])
+def test_copy_with_its_own_address_asks_beside_no_other_copy(vmid, asks):
+    """An original may itself come from a backup with its VMID."""
+    config = b.config(b.mark("other", vmid=vmid), nics=[b.nic(mac=ERP_MAC, tag="20")])
+    other = b.guest(vmid, name="other", power=Power.RUNNING, config=config)
+    source = source_of(other, saved=WITH_DRIVE, options=OWN_ADDRESS)
+    second = b.desired_guest("other", source=BackupSource(volume=BACKUP))
+    desired = b.desired(source.desired.guests["staging"], second)
+
+    found = plan(replace(source, desired=desired))
+
+    assert ("start" not in planning.verbs(found, "staging")) is asks
 
 
 def test_question_names_the_danger_and_needs_its_own_answer():
