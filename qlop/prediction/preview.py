@@ -187,6 +187,7 @@ async def planned(
                 verified_dumps=lambda: inputs.verified_dumps,
                 writing=lambda: inputs.writing,
                 last_addresses=lambda _: inputs.last_addresses,
+                past_twins=lambda: inputs.past_twins,
                 replica_starts=lambda: inputs.replica_starts,
             ),
             placements=inputs.placements,

@@ -44,6 +44,7 @@ async def test_active_manifests_have_the_plan_of_the_daemon() -> None:
     [
         {"runs_load_tests": True},
         {"last_addresses": {b.WEB_VMID: ()}},
+        {"past_twins": {b.WEB_VMID: {}}},
         {"replica_starts": {b.WEB_VMID: object()}},
     ],
     ids=",".join,

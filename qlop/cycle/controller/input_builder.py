@@ -24,7 +24,7 @@ from qlop.model.observed.state import Observed, ObservedTask
 from qlop.model.orders.active_orders import Orders
 from qlop.model.orders.renames import Renamings
 from qlop.model.plan.keeping import Writing
-from qlop.model.plan.plan import LastAddresses, PlanInput, ReplicaStarts, VerifiedDumps
+from qlop.model.plan.plan import LastAddresses, PastTwins, PlanInput, ReplicaStarts, VerifiedDumps
 from qlop.model.secrets.secret import SecretRef
 from qlop.model.status.ordered_guests import for_present_guests
 from qlop.rules import stranded_actions
@@ -66,6 +66,7 @@ class BackgroundWork:
     verified_dumps: Callable[[], VerifiedDumps] = _no_verified_dumps
     writing: Callable[[], Writing] = _no_writing
     last_addresses: Callable[[Observed], LastAddresses] = _no_addresses
+    past_twins: Callable[[], PastTwins] = dict
     replica_starts: Callable[[], ReplicaStarts] = dict
 
 
@@ -136,6 +137,7 @@ class InputBuilder:
             reads=active.reads,
             cluster_ahead=ahead,
             last_addresses=self.background.last_addresses(observed),
+            past_twins=self.background.past_twins(),
             replica_starts=self.background.replica_starts(),
         )
         with contained(judgement("the dumps and the secrets", stops_plan=True)):
@@ -160,6 +162,7 @@ class InputBuilder:
             orders=orders,
             caller=self.caller,
             last_addresses=self.background.last_addresses(observed),
+            past_twins=self.background.past_twins(),
             replica_starts=self.background.replica_starts(),
         )
 

@@ -134,7 +134,8 @@ def _software(parts: Components) -> Iterator[Task]:
 def _oversight(parts: Components) -> Iterator[Task]:
     site = SiteWatch(parts.api, parts.clock, parts.state, parts.settings.api.token_id)
     parts.cycle_runner.features.watches["stops and hangs of guests"] = site.added_to
-    parts.cycle_runner.input_builder.background.last_addresses = site.last_addresses
+    parts.cycle_runner.input_builder.background.last_addresses = site.memory.last_addresses
+    parts.cycle_runner.input_builder.background.past_twins = site.memory.past_twins
     yield Task("stops and hangs of guests", site.run, hides=Hides.OUTAGES)
     snapshots = SnapshotLists(parts.api, parts.clock)
     parts.additions["the snapshots of people"] = snapshots.added_to

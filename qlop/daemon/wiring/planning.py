@@ -16,7 +16,7 @@ from qlop.cycle.controller.cycle import CycleRunner
 from qlop.cycle.controller.cycle_reads import CycleReads
 from qlop.cycle.controller.cycle_statuses import CycleStatuses
 from qlop.cycle.controller.features import CycleFeatures
-from qlop.cycle.controller.input_builder import InputBuilder
+from qlop.cycle.controller.input_builder import BackgroundWork, InputBuilder
 from qlop.cycle.controller.loop import Triggers
 from qlop.cycle.controller.manifests.active import ManifestSource
 from qlop.cycle.observer.health.confined import network_prober
@@ -34,6 +34,7 @@ from qlop.reporting.telemetry.clock import SystemClock, SystemIds
 from qlop.reporting.telemetry.machine import own_machine
 from qlop.upkeep.background import Task, Tasks
 from qlop.upkeep.cluster_clock import ClusterClock
+from qlop.watch.oversight.run import memory
 
 
 def assemble(
@@ -66,6 +67,7 @@ def assemble(
         history=ledger.history,
         cluster_ahead=lambda: cluster_clock.ahead,
     )
+    seen = memory.load(memory.memory_file(state))
     cycle_runner = CycleRunner(
         manifests=manifests,
         observer=observer,
@@ -91,6 +93,9 @@ def assemble(
             checks_file=ChecksFileWatch(settings.checks_file),
             cluster_clock=cluster_clock,
             use_secrets=secrets.use,
+            background=BackgroundWork(
+                last_addresses=seen.last_addresses, past_twins=seen.past_twins
+            ),
         ),
         statuses=CycleStatuses(interval=settings.interval),
     )

@@ -27,3 +27,12 @@ class AddressReport:
     """Addresses that may use a card too. They only keep a new guest from taking them."""
     is_outdated: bool = False
     """Since then, the guest was started, has got other cards, or has reported no address."""
+
+
+@value_class
+class SharedAddresses:
+    """The addresses that a guest has had at the same time as another one, while both ran."""
+
+    addresses: frozenset[str]
+    fixed: frozenset[str]
+    """Its fixed addresses in these networks. If a person changes them, its report is outdated."""

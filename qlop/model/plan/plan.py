@@ -39,7 +39,7 @@ from qlop.model.ids import (
     VmId,
 )
 from qlop.model.messages.finding import Finding
-from qlop.model.observed.address_report import CardAddress
+from qlop.model.observed.address_report import CardAddress, SharedAddresses
 from qlop.model.observed.own_machine import OwnMachine
 from qlop.model.observed.state import Observed, ObservedBackup, ObservedGuest
 from qlop.model.observed.unmanaged import Unmanaged
@@ -63,6 +63,8 @@ VerifiedDumps = Mapping[str, StoredDump | None]
 """The newest verified dump of each DatabaseDump that was read, without its databases."""
 LastAddresses = Mapping[VmId, tuple[CardAddress, ...]]
 """What each guest has last reported, also to an earlier daemon."""
+PastTwins = Mapping[VmId, Mapping[VmId, SharedAddresses]]
+"""For each guest, the others that have run with its address at the same time."""
 
 
 @value_class
@@ -98,8 +100,9 @@ class PlanInput:
     known_agents: frozenset[VmId] | None = None
     """The VMs whose guest agent has answered before, None if unknown. Only a failback reads them."""
     last_addresses: LastAddresses = field(default_factory=dict)
+    past_twins: PastTwins = field(default_factory=dict)
     replica_starts: ReplicaStarts = field(default_factory=dict)
-    """Only the daemon remembers these two, and only the advice to start a guest needs them."""
+    """Only the daemon notes these three. They speak against the start of a guest."""
 
     @property
     def absence(self) -> Absence | None:

@@ -6,11 +6,11 @@ yet, and one with "Unique" has another: only a person can tell what these are.
 """
 
 import re
-from collections.abc import Callable, Container, Iterable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from enum import Enum
 from functools import cached_property
-from itertools import combinations
+from itertools import chain, combinations, permutations, product
 from typing import Final
 
 from qlop.model.addresses import reports
@@ -19,13 +19,17 @@ from qlop.model.addresses.guest_addresses import (
     known_addresses,
     observed_addresses,
 )
+from qlop.model.features.protections.report import Protection
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import GuestName, VmId
 from qlop.model.messages.remedy import Command, Remedy, chained, command
+from qlop.model.observed.address_report import SharedAddresses
 from qlop.model.observed.last_known import AddressClaim
 from qlop.model.observed.state import ObservedGuest, ObservedTask
 from qlop.model.observed.task_words import RESTORES
 from qlop.model.observed.users import is_qlop
+from qlop.model.orders.active_orders import in_force
+from qlop.model.orders.orders import Accept
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Unknown
@@ -107,6 +111,8 @@ class Twins:
             for other in self._by_use.get(use, ()):
                 if met.get(other.vmid) is not Likeness.MAC:
                     met[other.vmid] = _likeness_of(use)
+        for other in self._past_twins(guest):
+            met.setdefault(other.vmid, Likeness.ADDRESS)
         for other in self._namesakes(guest):
             if self._has_address(guest) and self._has_address(other):
                 continue
@@ -115,13 +121,34 @@ class Twins:
         met.pop(guest.vmid, None)
         return [(self._inputs.observed.guests[vmid], met[vmid]) for vmid in sorted(met)]
 
-    def running_copies(self, guest: ObservedGuest) -> list[ObservedGuest]:
-        """Return the running guests with its name and an address of it, also a reported one.
+    def holding_start(self, guest: ObservedGuest) -> list[ObservedGuest]:
+        """Return the guests with its address beside which qlop does not start a guest.
 
-        A restore with "Unique" keeps both. DHCP may give the address alone to any guest.
+        DHCP may give the address of a stopped guest to any other. So both must have had it at the
+        same time, or have one name, as after a restore with "Unique".
         """
         running = (other for other in self._namesakes(guest) if other.power is Power.RUNNING)
-        return [other for other in running if self._uses(guest) & self._uses(other)]
+        copies = [other for other in running if self._uses(guest) & self._uses(other)]
+        past = self._past_twins(guest)
+        return copies + [other for other in past if not self._is_accepted(guest, other)]
+
+    def remembered(self) -> dict[VmId, dict[VmId, SharedAddresses]]:
+        """Return the next ``past_twins``. A pair stays until both run with different addresses."""
+        guests = self._inputs.observed.guests
+        present = {vmid: self._present_uses(guest) for vmid, guest in guests.items()}
+        twins: dict[VmId, dict[VmId, SharedAddresses]] = {}
+        for vmid, others in self._inputs.past_twins.items():
+            for other in others.keys() & guests.keys():
+                if not (present.get(vmid) and present[other]):
+                    twins.setdefault(vmid, {})[other] = others[other]
+        for use, together in self._with_same_use(present):
+            addresses = frozenset(address for address, _ in use)
+            for guest, other in permutations(together, 2):
+                own = twins.setdefault(guest.vmid, {})
+                shared = addresses | own[other.vmid].addresses if other.vmid in own else addresses
+                fixed = self._fixed_beside(guest, shared)
+                own[other.vmid] = SharedAddresses(addresses=shared, fixed=fixed)
+        return twins
 
     def share_network(self, first: ObservedGuest, second: ObservedGuest) -> bool:
         """Return whether two guests have connected NICs in one network."""
@@ -234,32 +261,78 @@ class Twins:
                 yield from self._alike(copy, other, restored=copy.vmid)
             yield from self._beside_unknown(copy, {guest.vmid for guest in lost})
 
+    def _past_twins(self, guest: ObservedGuest) -> Iterator[ObservedGuest]:
+        """Yield the guests that still have the addresses which they have shared with this one."""
+        past = self._inputs.past_twins
+        for vmid, shared in sorted(past.get(guest.vmid, {}).items()):
+            other = self._inputs.observed.guests.get(vmid)
+            if other is None or guest.vmid not in past.get(vmid, {}):
+                continue  # It was deleted. A new guest may have its VMID.
+            if self._fixed_beside(guest, shared.addresses) != shared.fixed:
+                continue
+            uses = product(self._uses(guest), self._present_uses(other) or self._uses(other))
+            if any(_still_shared(ours, theirs, shared.addresses) for ours, theirs in uses):
+                yield other
+
+    def _fixed_beside(self, guest: ObservedGuest, addresses: frozenset[str]) -> frozenset[str]:
+        """Return the fixed addresses of a guest in the networks in which it has ``addresses``."""
+        claims = chain.from_iterable(self._uses(guest))
+        networks = {network for address, network in claims if address in addresses}
+        fixed = chain.from_iterable(self._fixed_addresses(guest))
+        return frozenset(address for address, network in fixed if network in networks)
+
+    def _is_accepted(self, first: ObservedGuest, second: ObservedGuest) -> bool:
+        pair = {str(first.vmid), str(second.vmid)}
+        return any(pair.issubset(order.other_names) for order in self._acceptances)
+
+    @cached_property
+    def _acceptances(self) -> list[Accept]:
+        orders = in_force(self._inputs.orders, self._inputs.now).accepted
+        return [order for order in orders if order.risk == Protection.NO_TWINS.value]
+
+    def _present_uses(self, guest: ObservedGuest) -> set[_Use]:
+        """Return the addresses with which a guest runs now. Empty if they are unknown."""
+        observed = self._inputs.observed
+        if guest.power is not Power.RUNNING:
+            return set()
+        if reports.has_reported(guest, observed):
+            return set(self._reported(guest))
+        # PVE lists a stopped VM as running during its backup.
+        if reports.can_report(guest, observed) or guest.lock:
+            return set()
+        return self._fixed_addresses(guest)
+
     def _same_reports(self) -> Iterator[Copies]:
         """Yield the running guests that report only the same IPv4 addresses on a card."""
         observed = self._inputs.observed
-        groups: dict[frozenset[tuple[str, _Network]], dict[VmId, ObservedGuest]] = {}
+        uses = {}
         for vmid in observed.usage.addresses.keys() & observed.guests.keys():
-            guest = observed.guests[vmid]
-            report = reports.current(guest, observed)
-            if report is None or report.is_outdated or guest.power is not Power.RUNNING:
-                continue
-            for reported in self._reported(guest):
-                groups.setdefault(reported, {})[vmid] = guest
-        with_claim: dict[tuple[str, _Network], list[frozenset[tuple[str, _Network]]]] = {}
+            if reports.has_reported(observed.guests[vmid], observed):
+                uses[vmid] = self._present_uses(observed.guests[vmid])
+        alike = [(min(use)[0], guests) for use, guests in self._with_same_use(uses)]
+        for shared, guests in sorted(
+            alike, key=lambda found: (-len(found[1]), found[0], found[1][0].vmid)
+        ):
+            yield Copies(guests=guests, likeness=Likeness.ADDRESS, shared=shared)
+
+    def _with_same_use(
+        self, uses: Mapping[VmId, set[_Use]]
+    ) -> Iterator[tuple[_Use, tuple[ObservedGuest, ...]]]:
+        """Yield each group of addresses that several guests have, with these guests."""
+        groups: dict[_Use, dict[VmId, ObservedGuest]] = {}
+        for vmid, own in uses.items():
+            for use in own:
+                groups.setdefault(use, {})[vmid] = self._inputs.observed.guests[vmid]
+        with_claim: dict[tuple[str, _Network], list[_Use]] = {}
         for key in groups:
             for claim in key:
                 with_claim.setdefault(claim, []).append(key)
-        alike = []
         for key in groups:
             rarest = min((with_claim[claim] for claim in key), key=len)
             wider = (groups[other] for other in rarest if reports.covers(other, key))
             together = {vmid: guest for group in wider for vmid, guest in group.items()}
             if len(together) > 1:
-                alike.append((min(key)[0], _by_vmid(together.values())))
-        for shared, guests in sorted(
-            alike, key=lambda found: (-len(found[1]), found[0], found[1][0].vmid)
-        ):
-            yield Copies(guests=guests, likeness=Likeness.ADDRESS, shared=shared)
+                yield key, _by_vmid(together.values())
 
     def _reported(self, guest: ObservedGuest) -> Iterator[_Use]:
         """Yield the groups of addresses in the last report of a guest, however old it is."""
@@ -271,13 +344,19 @@ class Twins:
 
     def _uses(self, guest: ObservedGuest) -> set[_Use]:
         """Return the addresses of a guest in PVE, in its manifest, and in its last report."""
+        return {*self._fixed(guest), *self._reported(guest)}
+
+    def _fixed_addresses(self, guest: ObservedGuest) -> set[_Use]:
+        return {use for use in self._fixed(guest) if _likeness_of(use) is Likeness.ADDRESS}
+
+    def _fixed(self, guest: ObservedGuest) -> set[_Use]:
         fixed = set(self._connections(guest))
         known = self._inputs.history.last_known.get(guest.vmid)
         if fixed and known is not None and known.replica is not None:
             want = self._inputs.desired.guests.get(GuestName(known.name))
             stated = set(known_addresses(want, guest)) - set(observed_addresses(guest))
             fixed.update((ip, self._network(guest, *where)) for ip, *where in stated)
-        return {*(frozenset({address}) for address in fixed), *self._reported(guest)}
+        return {frozenset({address}) for address in fixed}
 
     def _has_address(self, guest: ObservedGuest) -> bool:
         return Likeness.ADDRESS in map(_likeness_of, self._uses(guest))
@@ -487,6 +566,15 @@ def way_to_stop(guest: ObservedGuest, managed_as: str) -> Remedy:
 def is_started_by_ha(guest: ObservedGuest) -> bool:
     """Return whether PVE HA keeps a guest running."""
     return guest.ha_state not in {"", "ignored", *_LEFT_OFF_BY_HA}
+
+
+def _still_shared(ours: _Use, theirs: _Use, shared: frozenset[str]) -> bool:
+    """Return whether one card has only shared addresses, and the other one has them too.
+
+    A floating address is left if one guest gets an address of its own.
+    """
+    smaller, larger = sorted((ours, theirs), key=len)
+    return smaller <= larger and all(address in shared for address, _ in smaller)
 
 
 def _likeness_of(use: _Use) -> Likeness:

@@ -9,7 +9,13 @@ stay down otherwise.
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from qlop.model.action.action import ConfigureGuest, Creation, ResumeGuest, StartGuest
+from qlop.model.action.action import (
+    ConfigureGuest,
+    Creation,
+    ResumeGuest,
+    RollbackSnapshot,
+    StartGuest,
+)
 from qlop.model.action.traits import TRAITS
 from qlop.model.addresses import guest_addresses, planned_cards
 from qlop.model.desired.change_policy import POWER, ChangeMode
@@ -21,6 +27,7 @@ from qlop.model.messages.text import first_names
 from qlop.model.observed.last_known import AddressClaim
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlannedAction, ProposedAction
+from qlop.model.plan.questions import Questions
 from qlop.model.plan.relocation import is_retired
 from qlop.model.reading import Known
 from qlop.model.value_class import value_class
@@ -127,18 +134,42 @@ def start_hold(
             if state:
                 user = _User(owner=other.vmid, text=f"{guest_text(builder, other)}, which {state}")
                 return _taken_hold(_IN_USE, claim, user)
-    return _reserved_hold(builder, want, claims) or _copy_hold(builder, want, guest)
+    return _reserved_hold(builder, want, claims) or twin_hold(builder, want.replica, guest)
 
 
-def _copy_hold(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Held | None:
-    for other in builder.twins.running_copies(guest):
-        if builder.replicas.get(other.vmid) != want.replica:
+def twin_hold(builder: PlanBuilder, replica: ReplicaId, guest: ObservedGuest) -> Held | None:
+    """Return the hold of a guest whose twin runs. Of two stopped twins, the first by name starts."""
+    for other in builder.twins.holding_start(guest):
+        theirs = builder.replicas.get(other.vmid)
+        if theirs == replica or not builder.inputs.observed.is_online(other.node):
+            continue
+        state = _state_text(builder, other, theirs)
+        if not state and _starts_first(builder, other, replica):
+            state = "is being started"
+        if state:
+            builder.ask(Questions(addresses=frozenset({other.vmid})))
             return Held(
                 reason=Hold.ADDRESS_IN_USE,
-                message=f"A copy with its name and address runs: {guest_text(builder, other)}.",
+                message=f"Its address is also that of {guest_text(builder, other)}, which {state}.",
                 remedy=builder.start_remedy(guest, "qlop starts it."),
             )
     return None
+
+
+def _starts_first(builder: PlanBuilder, other: ObservedGuest, replica: ReplicaId) -> bool:
+    """Return whether the start of ``other`` has passed the gate before that of a replica."""
+    for subject, chain in builder.actions.items():
+        if any(lets_run(step) and step.action.vmid == other.vmid for step in chain):
+            return subject in builder.passed or (chain[0].service, chain[0].index) < replica
+    return False
+
+
+def lets_run(planned: ProposedAction) -> bool:
+    """Return whether an action starts or resumes a guest."""
+    action = planned.action
+    if isinstance(action, RollbackSnapshot):
+        return action.start
+    return isinstance(action, StartGuest | ResumeGuest)
 
 
 def _reserved_hold(
@@ -175,6 +206,8 @@ def _awaits_start(builder: PlanBuilder, guest: ObservedGuest) -> bool:
 
 def is_taken(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> bool:
     """Return whether another guest uses an address of this stopped guest."""
+    if twin_hold(builder, want.replica, guest):
+        return True
     users = _reserved(builder) | _users(builder)[0]
     claims = users.keys() & guest_addresses.known_addresses(want, guest)
     return any(users[claim].owner != want.replica for claim in claims)

@@ -8,11 +8,12 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from qlop.model.action import expect
-from qlop.model.action.action import ResumeGuest, StartGuest
+from qlop.model.action.action import ResumeGuest, RollbackSnapshot, StartGuest
 from qlop.model.action.action_id import action_id
 from qlop.model.desired.change_policy import POWER, ChangeMode
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import Power
+from qlop.model.ids import GuestName
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.reading import Known
@@ -46,7 +47,11 @@ def hold_starts(builder: PlanBuilder) -> None:
     """Hold each planned start that has to wait."""
     for subject, chain in sorted(builder.actions.items()):
         want = builder.inputs.desired.guests.get(subject)
-        if want is None or not rollout.keeps_order(builder, subject):
+        if not rollout.keeps_order(builder, subject):
+            continue
+        if want is None or any(isinstance(step.action, RollbackSnapshot) for step in chain):
+            _hold_beside_twin(builder, subject)
+        if want is None or subject not in builder.actions:
             continue
         _mark_ordered_start(builder, want)
         for position, planned in enumerate(builder.actions[subject]):
@@ -63,6 +68,17 @@ def hold_starts(builder: PlanBuilder) -> None:
             if held := why_held(builder, start):
                 builder.hold_from(subject, planned.id, held)
                 break
+
+
+def _hold_beside_twin(builder: PlanBuilder, subject: GuestName) -> None:
+    """Hold the starts that wait for nothing else: by a rollback, or after a cancelled deletion."""
+    for planned in filter(address_conflicts.lets_run, builder.actions[subject]):
+        guest = builder.inputs.observed.guests.get(planned.action.vmid)
+        if guest is None or guest.power is Power.RUNNING:
+            continue
+        if held := address_conflicts.twin_hold(builder, (planned.service, planned.index), guest):
+            builder.hold_from(subject, planned.id, held)
+            return
 
 
 def why_held(builder: PlanBuilder, start: Start) -> Held | None:

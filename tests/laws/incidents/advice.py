@@ -121,6 +121,23 @@ def clone_is_off_over_a_restart(site: InheritedSite, original: Guest) -> None:
     site.sleep_through(300)
 
 
+def original_is_turned_off_beside_its_clone(site: InheritedSite, original: Guest) -> None:
+    """A person ends the alarm from inside, which PVE can't tell from a crash."""
+    start_clone(site, original)
+    assert site.told("run with the same IP address")
+    site.do(f"guest {original.vmid} crash", wait_s=300)
+
+
+def original_of_a_clone_is_turned_off_in_a_gap(site: InheritedSite, original: Guest) -> None:
+    """The new daemon has never seen both of them run. `qlop apply` is tried meanwhile."""
+    start_clone(site, original)
+    site.stop_daemon()
+    site.do(f"guest {original.vmid} crash", wait_s=30)
+    site.type("qlop apply", "y")
+    site.start_daemon()
+    site.sleep_through(300)
+
+
 def start_clone(site: InheritedSite, original: Guest) -> None:
     site.in_gui(original.config["name"], "POST", "/clone", newid=str(COPY), name="test", full="1")
     site.sleep_through(600)

@@ -25,6 +25,8 @@ pytestmark = [pytest.mark.real, pytest.mark.slow]  # Each test runs a daemon.
         (advice.paused_guest_is_restored, watched, VM),
         (advice.clone_is_off_over_a_restart, watched, VM),
         (advice.clone_is_off_over_a_restart, adopted, VM),
+        (advice.original_is_turned_off_beside_its_clone, adopted, VM),
+        (advice.original_of_a_clone_is_turned_off_in_a_gap, adopted, VM),
         (advice.stopped_guest_is_restored, adopted, VM),
         (advice.suspended_guest_crashes_and_is_restored, adopted, VM),
         (advice.frozen_guest_crashes_and_is_restored, adopted, VM),
@@ -84,12 +86,25 @@ def test_end_of_a_suspension_starts_no_guest_beside_its_restored_copy(tmp_path, 
         assert original.is_running
 
 
-def test_clone_with_the_address_of_a_crashed_guest_does_not_keep_it_down(tmp_path):
+def test_accepted_clone_does_not_keep_a_crashed_guest_down(tmp_path):
     with adopted(tmp_path, VM) as site:
         original = site.guest(VM)
         advice.start_clone(site, original)
+        site.type(f"qlop accept {VM} twin -r intended")
 
         site.do(f"guest {original.vmid} crash", wait_s=200)
+
+        assert original.is_running
+
+
+def test_guest_starts_when_its_twin_has_another_address(tmp_path):
+    with adopted(tmp_path, VM) as site:
+        original = site.guest(VM)
+        advice.original_is_turned_off_beside_its_clone(site, original)
+        assert not original.is_running
+
+        site.guest("test").run.addresses = {"eth0": "10.10.20.204/24"}
+        site.sleep_through(240)
 
         assert original.is_running
 

@@ -11,8 +11,9 @@ from qlop.adapters.state.store import StateFile, StateStore
 from qlop.model.features.oversight import Crash, DamagedPool, TroubledGuest, Unseen, Work
 from qlop.model.guest.trouble import Trouble
 from qlop.model.ids import NodeName, VmId
-from qlop.model.observed.address_report import CardAddress
-from qlop.model.observed.state import ObservedGuest, ObservedTask
+from qlop.model.observed.address_report import CardAddress, SharedAddresses
+from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
+from qlop.model.plan.plan import LastAddresses, PastTwins
 from qlop.model.value_class import value_class
 
 
@@ -50,6 +51,7 @@ class Remembered:
     last_work: Work | None = None
     addresses: tuple[CardAddress, ...] = ()
     """Its last report. A guest that is off can't be asked."""
+    twins: dict[VmId, SharedAddresses] = field(default_factory=dict)
 
 
 @value_class
@@ -88,6 +90,18 @@ class Memory:
     unseen: set[Unseen] = field(default_factory=set)
     without_sizes: set[VmId] = field(default_factory=set)
     """The VMs whose agent has last answered without the size of any file system."""
+
+    def last_addresses(self, observed: Observed) -> LastAddresses:
+        """Return what each guest that still exists has last reported."""
+        return {
+            vmid: known.addresses
+            for vmid, known in self.guests.items()
+            if known.addresses and vmid in observed.guests
+        }
+
+    def past_twins(self) -> PastTwins:
+        """Return the guests that have run with one address at the same time."""
+        return {vmid: known.twins for vmid, known in self.guests.items() if known.twins}
 
     def trouble_of(self, vmid: VmId) -> Trouble | None:
         """Return why a guest does not work, None if nothing is known against it."""

@@ -16,7 +16,8 @@ from qlop.model.ids import VmId
 from qlop.model.observed.lasting import is_lasting
 from qlop.model.observed.state import Observed, ObservedGuest, ObservedTask
 from qlop.model.orders.orders import Accept
-from qlop.model.plan.plan import LastAddresses, PlanInput
+from qlop.model.plan.plan import PlanInput
+from qlop.model.plan.twins import Twins
 from qlop.model.reading import Known
 from qlop.model.status import last_names
 from qlop.model.status.guest_record import GuestRecords
@@ -66,6 +67,7 @@ class SiteWatch:
         self._inputs: PlanInput | None = None
         """The data of the last cycle, None if it is incomplete."""
         self._noted: tuple[object, ...] = ()
+        self._compared: tuple[object, ...] = ()
         self._tasks: tuple[ObservedTask, ...] | None = None
         self._locked: list[ObservedGuest] = []
         self._names: Mapping[VmId, str] = {}
@@ -115,13 +117,10 @@ class SiteWatch:
             self._save()
         return replace(status, watched=self._report)
 
-    def last_addresses(self, observed: Observed) -> LastAddresses:
-        """Return what each guest that still exists has last reported."""
-        return {
-            vmid: known.addresses
-            for vmid, known in self._memory.guests.items()
-            if known.addresses and vmid in observed.guests
-        }
+    @property
+    def memory(self) -> Memory:
+        """Return what qlop has seen of all guests."""
+        return self._memory
 
     def _note(self, inputs: PlanInput, status: Status) -> None:
         observed = inputs.observed
@@ -138,6 +137,7 @@ class SiteWatch:
         for vmid in observed.usage.addresses.keys() & self._memory.guests.keys():
             if reported := observed.usage.addresses[vmid].addresses:
                 self._memory.guests[vmid].addresses = reported
+        self._note_twins(inputs)
         moved_guests.note(self._memory, inputs)
         limits.note_sizes(self._memory, observed)
         accepted = [order for order in status.orders if isinstance(order, Accept)]
@@ -145,6 +145,19 @@ class SiteWatch:
         wishes.note_accepted(self._memory, accepted, inputs.now)
         self._noted = noted
         self._memory.at = inputs.cluster_now
+
+    def _note_twins(self, inputs: PlanInput) -> None:
+        """Note who runs with one address. A guest that is off later can't tell that."""
+        compared = inputs.observed.guests, inputs.observed.usage.addresses
+        if compared == self._compared:
+            return
+        self._compared = compared
+        before = self._memory.past_twins()
+        twins = Twins(replace(inputs, past_twins=before)).remembered()
+        for vmid, known in self._memory.guests.items():
+            known.twins = twins.get(vmid, {})
+        if self._memory.past_twins() != before:
+            self._save()
 
     def _note_tasks(self, inputs: PlanInput) -> list[ObservedTask]:
         """Note the new starts, and return the tasks that have ended since the last cycle."""
