@@ -5,6 +5,7 @@ from datetime import timedelta
 import pytest
 
 from tests.inherited.site import adopted
+from tests.inherited.test_backup_times import on_nfs
 from tests.inherited.test_failback import flat
 from tests.inherited.test_storage_retention import saved, without_jobs
 from tests.inherited.test_waiting_commands import on_nas
@@ -27,9 +28,9 @@ def test_backup_exists_when_the_command_has_succeeded(tmp_path, option, terminal
 
 
 def test_script_learns_that_its_backup_waits(tmp_path):
-    with adopted(tmp_path, spec=without_jobs("wiki")) as site:
+    with adopted(tmp_path, spec=on_nfs()) as site:
         site.type("qlop suspend --all --for 1h")
-        site.type(BACK_UP, terminal=False)
+        assert "would interrupt" in " ".join(site.type(BACK_UP, terminal=False).split())
         assert site.exit_code == 3
 
         site.type(f"{BACK_UP} --no-wait", terminal=False)

@@ -179,7 +179,9 @@ def about(site, name):
 def test_no_order_makes_an_unencrypted_backup(tmp_path):
     with adopted(tmp_path, "erp-app") as site:
         order = BackUp(**about(site, "erp-app"), storage="nas")
-        site.type("qlop suspend erp-app --for 1h")
+        scope = Scope(kind=ScopeKind.SERVICE, name="erp-app")
+        copy = Suspend(**head(site, "c", timedelta(hours=1)), scope=scope, is_for_server_copy=True)
+        site.give([copy])  # No other suspension lets this backup wait.
         site.give([order])
         site.add("erp-app", "backup: {storage: nas, schedule: '02:30', encrypted: true}")
         site.wait(60)

@@ -45,7 +45,7 @@ def no_key_text(storage: StorageId, key: str) -> str:
 
 # Describe the backups on the storages of the cluster, and what the storages can do.
 
-_MARK = re.compile(r"\[qlop/v1 (?P<cluster>\S+)\]$")
+_MARK = re.compile(r"(?P<daily>\(daily\) )?\[qlop/v1 (?P<cluster>\S+)\]$")
 _ORDERED = "(qlop backup)"
 ORDERED_NOTES = f"{{{{guestname}}}} {_ORDERED}"
 """The notes of a backup that a person has ordered. Without qlop's mark, ``keep`` ignores it."""
@@ -198,6 +198,17 @@ def checksum_of(backups: Iterable[Archive]) -> str:
 def notes_template(cluster: ClusterName) -> str:
     """Return the notes of qlop's backups, with a placeholder of PVE for the guest's name."""
     return f"{{{{guestname}}}} [qlop/v1 {cluster}]"
+
+
+def daily_notes(cluster: ClusterName) -> str:
+    """Return the notes of a scheduled backup that is the only one of its day."""
+    return f"{{{{guestname}}}} (daily) [qlop/v1 {cluster}]"
+
+
+def is_daily(backup: Archive) -> bool:
+    """Return whether a backup has these notes."""
+    found = _MARK.search(backup.notes)
+    return found is not None and found["daily"] is not None
 
 
 def is_made_by_qlop(backup: Archive, clusters: Collection[ClusterName]) -> bool:

@@ -5,7 +5,7 @@ from qlop.model.messages.remedy import Remedy, command
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
-from qlop.rules.existence.missing_guest import why_manifest_stays
+from qlop.rules.existence.missing_guest import ask_for_last_backup, why_manifest_stays
 from qlop.rules.preconditions import availability
 
 
@@ -21,6 +21,7 @@ def hold(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Held
         remedy = "To get the guest back, make a full clone of the template, and adopt that."
     forget = command("qlop", "forget", want.name)
     if not why_manifest_stays(builder, want):
+        ask_for_last_backup(builder, want)
         remedy = Remedy(remedy, " If it was converted on purpose: ", forget, ".")
     return availability.new_clone_hold(builder, guest, "The guest") or Held(
         reason=Hold.IS_TEMPLATE, message="The guest was converted to a template.", remedy=remedy

@@ -22,6 +22,7 @@ from qlop.rules.data.disk_data import DiskData
 from qlop.rules.data.judged_backup import Judged
 from qlop.rules.existence import last_seen, own_backups
 from qlop.rules.ownership import catalogue, ownership
+from qlop.rules.removal import backup_protection
 
 RESTORES = frozenset({"qmrestore", "vzrestore"})
 
@@ -150,10 +151,25 @@ def _with_forget(builder: PlanBuilder, want: DesiredGuest, vmid: VmId, ways_back
     """Add the answer that the guest stays deleted, if qlop would accept it."""
     if why_manifest_stays(builder, want):
         return ways_back
+    ask_for_last_backup(builder, want)
     forget = Remedy("If it was deleted on purpose: ", command("qlop", "forget", want.name), ".")
     if vmid in builder.inputs.observed.guests:  # A restore would cost somebody's new guest.
         return Remedy(forget, " The next steps are only for a deletion by mistake. ", ways_back)
     return Remedy(ways_back, " ", forget)
+
+
+def ask_for_last_backup(builder: PlanBuilder, want: DesiredGuest) -> None:
+    """Let the observer read the backup that ``qlop forget`` would protect."""
+    if guest := last_record(builder, want):
+        backup_protection.last_backup(builder, guest)
+
+
+def last_record(builder: PlanBuilder, want: DesiredGuest) -> KnownGuest | None:
+    """Return what the journal has of a guest that was deleted, or is a template now."""
+    if template := builder.ownership.owned.get(want.replica):
+        return builder.inputs.history.last_known.get(template.vmid)
+    gone = last_seen.vanished(builder).get(want.replica)
+    return gone.guest if gone else None
 
 
 def as_template(builder: PlanBuilder, want: DesiredGuest) -> VmId | None:

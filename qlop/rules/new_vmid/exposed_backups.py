@@ -9,9 +9,11 @@ from itertools import pairwise
 
 from qlop.model.archives.archives import Archive
 from qlop.model.desired.state import DesiredGuest
-from qlop.model.ids import VmId
+from qlop.model.guest.guest import GuestKind
+from qlop.model.ids import StorageId, VmId
 from qlop.model.messages.finding import BACKUPS_EXPOSED, Finding, titled_warning
-from qlop.model.messages.remedy import Command, Remedy, chained, command
+from qlop.model.messages.remedy import Command, Remedy, chained
+from qlop.model.observed.last_known import KnownGuest
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
@@ -19,8 +21,11 @@ from qlop.model.units import counted
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.plan_facts import PlanFacts, once_per_plan
 from qlop.rules.data.backup_jobs import known_jobs
+from qlop.rules.existence import last_seen
 from qlop.rules.existence.own_backups import OwnBackups
 from qlop.rules.new_vmid import successions
+from qlop.rules.ownership.marks import config_of
+from qlop.rules.removal import backup_protection
 
 
 def findings(builder: PlanBuilder) -> Iterator[Finding]:
@@ -31,6 +36,9 @@ def findings(builder: PlanBuilder) -> Iterator[Finding]:
             if successions.is_reused(builder, replica, vmid):
                 other = builder.inputs.observed.guests[vmid]
                 yield from _finding(builder, builder.wanted[replica], other)
+    for replica, gone in sorted(last_seen.vanished(builder).items()):
+        if replica not in builder.wanted:
+            yield from _of_forgotten(builder, gone.guest)
 
 
 def offer(builder: PlanBuilder, want: DesiredGuest) -> str:
@@ -60,17 +68,48 @@ def left_at(facts: PlanFacts) -> Mapping[VmId, datetime]:
     return times
 
 
-def _finding(builder: PlanBuilder, want: DesiredGuest, other: ObservedGuest) -> Iterator[Finding]:
+def _pruning_jobs(
+    builder: PlanBuilder, other: ObservedGuest, kind: GuestKind
+) -> Mapping[StorageId | None, str]:
+    """Return the job on each storage whose retention deletes backups with a guest's VMID."""
     jobs = known_jobs(builder)
     # An unread guest may be the old one, on an offline node.
     if not isinstance(jobs, Known) or not isinstance(other.config, Known):
-        return
-    pruning = {
+        return {}
+    if other.kind is not kind:  # A retention is for one type of guest.
+        return {}
+    return {
         coverage.storage: coverage.job.id
         for coverage in jobs.value.covering(other.vmid, other.node, other.pool)
         if not jobs.value.deletes_nothing(coverage.job, other.node)
     }
-    if not pruning or other.kind is not want.kind:  # A retention is for one type of guest.
+
+
+def _of_forgotten(builder: PlanBuilder, guest: KnownGuest) -> Iterator[Finding]:
+    """Yield a warning if a job would delete the last backup of a guest without a manifest."""
+    other = builder.inputs.observed.guests.get(guest.vmid)
+    if other is None:
+        return
+    pruning = _pruning_jobs(builder, other, guest.kind)
+    if not pruning or config_of(other).hardware_id == guest.hardware_id:
+        return
+    backup = backup_protection.last_backup(builder, guest)
+    if backup is None or backup.is_protected or backup.storage not in pruning:
+        return
+    yield titled_warning(
+        BACKUPS_EXPOSED,
+        subject=guest.name,
+        cause=str(other.vmid),
+        title=f"The backups of {other.name} will delete the last backup of {guest.name}",
+        detail=f"{other.name} has the former VMID {other.vmid} of {guest.name}, so the retention"
+        f" of job {pruning[backup.storage]} also applies to {backup.volume}",
+        hint=backup_protection.by_hand(backup.node, backup.volume),
+    )
+
+
+def _finding(builder: PlanBuilder, want: DesiredGuest, other: ObservedGuest) -> Iterator[Finding]:
+    pruning = _pruning_jobs(builder, other, want.kind)
+    if not pruning:
         return
     builder.ask(Questions(archives=True))
     of_vmid = [backup for backup in _unprotected(builder, want) if backup.vmid == other.vmid]
@@ -103,5 +142,4 @@ def _unprotected(builder: PlanBuilder, want: DesiredGuest) -> list[Archive]:
 
 
 def _protection(backup: Archive) -> Command:
-    path = f"/nodes/{backup.node}/storage/{backup.storage}/content/{backup.volume}"
-    return command("pvesh", "set", path, "--protected", 1)
+    return backup_protection.protecting(backup.node, backup.volume)

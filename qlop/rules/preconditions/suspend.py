@@ -1,11 +1,17 @@
-"""Do not change suspended guests, and change nothing during a freeze."""
+"""Do not change suspended guests, and change nothing during a freeze.
 
-from collections.abc import Iterable
+A backup that interrupts nobody and deletes nothing is no change.
+"""
+
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
-from qlop.model.action.action import ProtectBackup, RollbackSnapshot
+from qlop.model.action import expect
+from qlop.model.action.action import BackUpGuest, OlderBackups, ProtectBackup, RollbackSnapshot
 from qlop.model.action.traits import nodes_of
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.guest.guest import Power
+from qlop.model.guest.impact import Impact
 from qlop.model.ids import GuestName, ServiceName
 from qlop.model.messages.text import sentence
 from qlop.model.observed.state import ObservedGuest
@@ -48,6 +54,8 @@ def _with_risk(held: Held, first: PlannedAction) -> Held:
             held,
             message=f"{held.message} {sentence(f'A rollback waits, because {first.reason}')}{loss}",
         )
+    if isinstance(action, BackUpGuest) and first.impact > Impact.HOT:
+        return replace(held, message=f"{held.message} A backup would interrupt the guest.")
     if not isinstance(action, ProtectBackup) or not action.protected:
         return held
     return replace(
@@ -58,12 +66,27 @@ def _with_risk(held: Held, first: PlannedAction) -> Held:
 
 
 def hold_of(
-    builder: PlanBuilder, chain: Iterable[PlannedAction], *, is_urgent: bool = False
+    builder: PlanBuilder, chain: Sequence[PlannedAction], *, is_urgent: bool = False
 ) -> Held | None:
     """Return the hold if a freeze or a suspension forbids these actions on a guest."""
     freeze = last_to_end(builder.orders.freezes)
     order = freeze or _suspension_of(builder.orders, chain)
+    if len(chain) == 1 and _is_harmless_backup(builder, chain[0]):
+        # A backup locks its guest, so the copy of a server into that guest would fail.
+        copies = tuple(order for order in builder.orders.suspensions if order.is_for_server_copy)
+        order = _suspension_of(Orders(suspensions=copies), chain)
     return _stopped_by(order, is_urgent=is_urgent) if order is not None else None
+
+
+def _is_harmless_backup(builder: PlanBuilder, planned: PlannedAction) -> bool:
+    action = planned.action
+    if not isinstance(action, BackUpGuest) or action.older is OlderBackups.BY_STORAGE:
+        return False
+    if planned.impact > Impact.HOT:
+        return False
+    # PVE starts a stopped VM for its backup, while somebody may be working on its disks.
+    is_running = builder.inputs.observed.guests[action.vmid].power is Power.RUNNING
+    return is_running or expect.ORDER.is_in(planned)
 
 
 def freeze_hold(orders: Orders) -> Held | None:

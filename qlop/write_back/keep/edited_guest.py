@@ -2,9 +2,11 @@
 
 from collections.abc import Iterator
 
+from qlop.model.action.action import ProtectBackup
 from qlop.model.cluster.cluster_object import is_ours
 from qlop.model.desired.state import DesiredGuest, DesiredService
 from qlop.model.ids import GuestName, VmId
+from qlop.model.observed.last_known import KnownGuest
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Known
 from qlop.model.value_class import value_class
@@ -12,6 +14,7 @@ from qlop.model.verdict import Hold, held_in
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.data.backup_jobs import known_jobs
 from qlop.rules.existence import last_seen, missing_guest
+from qlop.rules.removal import backup_protection
 from qlop.write_back.keep.live_guest import LiveGuest
 
 
@@ -35,7 +38,9 @@ class DeletedGuest:
     obstacle: str
     is_template: bool = False
     chores: tuple[str, ...] = ()
-    """What a deletion without *Purge* has left in PVE."""
+    """What a deletion without *Purge* has left in PVE, and backups that qlop can't read."""
+    protection: ProtectBackup | None = None
+    """The protection that its last backup still needs."""
 
 
 EditedGuest = LiveGuest | DeletedGuest | NewGuest
@@ -48,13 +53,33 @@ def deleted_guest(inputs: PlanInput, plan: Plan, name: GuestName) -> DeletedGues
     if want is None or held is None or held.reason not in {Hold.MISSING, Hold.IS_TEMPLATE}:
         return None
     builder = PlanBuilder(inputs)
+    guest = missing_guest.last_record(builder, want)
+    chores = list(_chores(builder, want))
+    if guest is not None and (doubt := backup_protection.doubt(builder, guest)):
+        chores.append(doubt)
     return DeletedGuest(
         name=name,
         service=inputs.desired.services[want.service],
         is_template=missing_guest.as_template(builder, want) is not None,
         facts=held.message,
         obstacle=missing_guest.why_manifest_stays(builder, want),
-        chores=tuple(_chores(builder, want)),
+        chores=tuple(chores),
+        protection=_protection(builder, name, guest) if guest else None,
+    )
+
+
+def _protection(builder: PlanBuilder, name: GuestName, guest: KnownGuest) -> ProtectBackup | None:
+    backup = backup_protection.last_backup(builder, guest)
+    if backup is None or backup.is_protected:
+        return None
+    return ProtectBackup(
+        subject=name,
+        vmid=guest.vmid,
+        kind=guest.kind,
+        node=backup.node,
+        volume=backup.volume,
+        holder=backup.node,
+        protected=True,
     )
 
 

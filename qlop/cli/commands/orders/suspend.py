@@ -8,6 +8,7 @@ import typer
 from qlop.cli import by_tag, options, order_options
 from qlop.cli.commands.orders.silence import From, order_for, show_later_ends, show_way_to_end
 from qlop.cli.order_options import EndOptions, OrderOptions, State
+from qlop.cli.printing import terminal
 from qlop.cli.printing.terminal import CommandError
 from qlop.model.orders.orders import (
     Freeze,
@@ -54,7 +55,8 @@ def suspend(
 
     Use this command before you work on a guest by hand: `qlop suspend web --for 2h`. The guests
     keep running. qlop still watches them, and finishes the actions that have already begun. It
-    also still sends their outages, unless you add `--silence`.
+    also still sends their outages, unless you add `--silence`. Running guests still get their
+    scheduled backups, once a day at most, and qlop deletes no backup.
 
     A suspension of the whole cluster (`--all`) is called a freeze. To end a suspension early, run
     `qlop revoke NAME`. To end a freeze, run `qlop revoke freeze`.
@@ -90,6 +92,10 @@ def suspend(
         orders += [order_for(Target(scope=suspended_scope(order)), head) for order in suspensions]
     orders = [replace(order, since=since) for order in orders]
     exit_code = order_options.give(orders, given, as_json=as_json)
+    if not as_json:
+        terminal.show_note(
+            "Backups of running guests go on. qlop makes its own once a day at most."
+        )
     show_later_ends(orders, given)
     show_way_to_end(suspensions)
     return by_tag.exit_code(exit_code, is_whole=is_whole)

@@ -12,6 +12,7 @@ from qlop.cycle.safety.finding import broken, refused
 from qlop.cycle.safety.identity import restores
 from qlop.cycle.safety.managed_guests import is_on_template, known_config
 from qlop.model.action.action import (
+    BackUpGuest,
     ConfigureGuest,
     Creation,
     DeleteOldDisk,
@@ -19,6 +20,7 @@ from qlop.model.action.action import (
     GrowFileSystems,
     MarkForReplacement,
     MoveDisk,
+    OlderBackups,
     ProvisionGuest,
     RebootGuest,
     RestartGuest,
@@ -32,6 +34,8 @@ from qlop.model.desired.change_policy import (
     ChangeMode,
 )
 from qlop.model.desired.state import DesiredGuest
+from qlop.model.features.backups import BackupMode
+from qlop.model.guest.guest import Power
 from qlop.model.guest.guest_run import RunKind
 from qlop.model.guest.impact import Impact
 from qlop.model.history.by_hand import Watched
@@ -46,7 +50,7 @@ from qlop.model.times.windows import is_open
 def check_orders(inputs: PlanInput, plan: Plan) -> Iterator[Finding]:
     """Yield the actions that an order forbids, or that lack an approval."""
     orders = in_force(inputs.orders, inputs.now)
-    if _violates_a_freeze(orders, plan):
+    if _violates_a_freeze(inputs, orders, plan):
         yield broken("frozen", "actions are planned although everything is frozen")
 
     marked = {
@@ -57,7 +61,8 @@ def check_orders(inputs: PlanInput, plan: Plan) -> Iterator[Finding]:
     reboots = writes.last_reboots(orders, plan)
     watched = _watched_guests(inputs, plan)
     for planned in plan.on_guests:
-        yield from _check_suspensions(orders, planned)
+        if not _only_backs_up(inputs, orders, planned):
+            yield from _check_suspensions(orders, planned)
         if is_on_template(planned):
             continue  # Such a VM has no users.
         vmid = planned.action.vmid
@@ -78,13 +83,27 @@ def check_orders(inputs: PlanInput, plan: Plan) -> Iterator[Finding]:
             yield refused(planned, "consent", "lacks a required approval or maintenance window")
 
 
-def _violates_a_freeze(orders: Orders, plan: Plan) -> bool:
+def _violates_a_freeze(inputs: PlanInput, orders: Orders, plan: Plan) -> bool:
     """Return whether a freeze forbids the plan. A team that leaves qlop may release its guests."""
     if not orders.freezes:
         return False
     if all(freeze.is_leaving for freeze in orders.freezes):
         return not _only_releases(orders, plan)
-    return True
+    backups = [planned for planned in plan.on_guests if _only_backs_up(inputs, orders, planned)]
+    return len(backups) < len(plan.actions)
+
+
+def _only_backs_up(inputs: PlanInput, orders: Orders, planned: PlannedAction) -> bool:
+    """Return whether a backup interrupts nobody, deletes none, and is ordered or of a running guest."""
+    action = planned.action
+    if not isinstance(action, BackUpGuest) or action.mode is not BackupMode.SNAPSHOT:
+        return False
+    if action.older is OlderBackups.BY_STORAGE or planned.impact > Impact.HOT:
+        return False
+    if any(order.id == action.due for order in orders.backups.values()):
+        return True
+    guest = inputs.observed.guests.get(action.vmid)
+    return guest is not None and guest.power is Power.RUNNING
 
 
 def _only_releases(orders: Orders, plan: Plan) -> bool:

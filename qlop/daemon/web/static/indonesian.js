@@ -441,7 +441,7 @@ export default {
   "{count} hour|{count} hours": "{count} jam",
   "qlop makes this change as soon as possible. The approval is valid for one attempt within 24 hours.": "qlop melakukan perubahan ini secepatnya. Persetujuan berlaku untuk satu percobaan dalam 24 jam.",
   "The guest is shut down and started again. Its users are disconnected meanwhile.": "Guest dimatikan lalu dijalankan kembali. Selama itu koneksi pengguna terputus.",
-  "qlop does not change, start or heal this guest for the chosen time. The guest itself is not paused.": "qlop tidak mengubah, menjalankan, atau memulihkan guest ini selama waktu yang dipilih. Guest itu sendiri tidak dijeda.",
+  "qlop does not change, start or heal this guest for the chosen time. The guest itself is not paused. Its backups go on while it runs. qlop makes its own once a day at most.": "qlop tidak mengubah, menjalankan, atau memulihkan guest ini selama waktu yang dipilih. Guest itu sendiri tidak dijeda. Backup-nya tetap dibuat selama guest berjalan. qlop membuat backup sendiri paling banyak sekali sehari.",
   "qlop places no new guests on this node, and moves its guests away as far as it can.": "qlop tidak menempatkan guest baru di node ini, dan sedapat mungkin memindahkan guest-nya ke node lain.",
   "qlop uses this node again, and moves its guests back as far as it can.": "qlop memakai node ini lagi, dan sedapat mungkin mengembalikan guest-nya.",
   "Checking where the guests can go…": "Memeriksa ke mana guest dapat dipindahkan…",

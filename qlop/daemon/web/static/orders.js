@@ -56,7 +56,7 @@ function wordsFor({ kind, target, approval, risk, night = state.site.tonight }) 
     restore: [t("Restore"), t("qlop restores the guest with its old VMID, and starts it. Data that is newer than the backup is lost.")],
     approve: [t("Approve now"), t("qlop makes this change as soon as possible. The approval is valid for one attempt within 24 hours.")],
     restart: [t("Restart"), t("The guest is shut down and started again. Its users are disconnected meanwhile.")],
-    suspend: [t("Suspend changes"), t("qlop does not change, start or heal this guest for the chosen time. The guest itself is not paused.")],
+    suspend: [t("Suspend changes"), t("qlop does not change, start or heal this guest for the chosen time. The guest itself is not paused. Its backups go on while it runs. qlop makes its own once a day at most.")],
     silence: [t("Silence"), t("qlop sends no message about outages for the chosen time. They stay visible, and are sent if they last longer. Messages about backups and lost data are always sent.")],
     drain: [t("Drain"), t("qlop places no new guests on this node, and moves its guests away as far as it can.")],
     undrain: [t("End drain"), t("qlop uses this node again, and moves its guests back as far as it can.")],

@@ -9,6 +9,7 @@ from statistics import median_low
 from qlop.features.backups.plan import (
     backup_jobs,
     backup_list,
+    daily_backups,
     first_run,
     foreign_jobs,
     holdings,
@@ -41,7 +42,7 @@ from qlop.model.text.duration import age_text
 from qlop.model.times.local_time import local_text
 from qlop.model.units import counted, rounded_size
 from qlop.model.value_class import value_class
-from qlop.model.verdict import Converged, Hold, held_in
+from qlop.model.verdict import Converged, Held, Hold, held_in
 from qlop.rules.adoption import lost_mark
 from qlop.rules.builder import schedule_times
 from qlop.rules.builder.plan_builder import PlanBuilder
@@ -50,6 +51,7 @@ from qlop.rules.creation import root_restore
 from qlop.rules.data.judged_backup import Judged
 from qlop.rules.data.storage_homes import Homes, homes_of
 from qlop.rules.lost_answers import SKEW
+from qlop.rules.preconditions import suspend
 from qlop.rules.removal.backup_check import is_in_backups
 
 COMPARED_MAX = 7
@@ -65,7 +67,7 @@ disk that is no longer included, gives such backups."""
 _LACKING = frozenset({BackupState.MISSING, BackupState.LATE})
 _NOTHING = Holdings()
 _MOMENT = timedelta(microseconds=1)
-_STOPPING = STOPS_ROUTINE_CARE | {Hold.SUSPENDED, Hold.FROZEN, Hold.NO_QUORUM}
+_STOPPING = STOPS_ROUTINE_CARE | {Hold.NO_QUORUM}
 
 
 def backups(
@@ -148,8 +150,8 @@ def _status(
     state, message = BackupState.UNDECLARED, found.doubt
     awaits_first = False
     if policy is not None:
-        cause = _cause(plan, want) if is_own else ""
-        state, message = _judge(policy, found, usual, inputs.cluster_now, cause)
+        cause = _cause(builder, plan, want, guest, policy) if guest and is_own else ""
+        state, message = _judge(builder, policy, found, usual, cause)
         if guest is not None and is_own and not cause and state in _LACKING:
             awaits_first = first_run.is_awaited(builder, plan, guest, policy)
         if awaits_first and state is BackupState.LATE:
@@ -247,12 +249,29 @@ def _with_other_jobs(
     return BackupState.AT_RISK if state is BackupState.GOOD else state, message
 
 
-def _cause(plan: Plan, want: DesiredGuest) -> str:
+def _cause(
+    builder: PlanBuilder,
+    plan: Plan,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    policy: BackupPolicy,
+) -> str:
     """Return the hold that keeps qlop from making a backup, empty if none does. PVE has no task then."""
     held = held_in(plan.verdicts[want.name].verdict)
-    if held is None or held.reason not in _STOPPING or ends_with_task(held.reason):
-        return ""
-    return f"qlop makes none now: {after_colon(held.message).rstrip('.')}"
+    if held is not None and _stops_backups(builder, held):
+        message = held.message
+    elif suspension := suspend.hold_of_guest(builder.orders, want, (guest.node,)):
+        why = daily_backups.why_waiting(builder, guest, policy.storage, policy.schedule)
+        message = why and f"{suspension.message} {why}"
+    else:
+        message = ""
+    return message and f"qlop makes none now: {after_colon(message).rstrip('.')}"
+
+
+def _stops_backups(builder: PlanBuilder, held: Held) -> bool:
+    if held.reason is Hold.FROZEN:
+        return any(freeze.is_leaving for freeze in builder.orders.freezes)
+    return held.reason in _STOPPING and not ends_with_task(held.reason)
 
 
 def _saved_on(guest: ObservedGuest | None) -> set[str | None]:
@@ -331,11 +350,15 @@ def _usual_size(usable: Sequence[Archive]) -> int:
 
 
 def _judge(
-    policy: BackupPolicy, found: _Found, usual: int, now: datetime, cause: str
+    builder: PlanBuilder, policy: BackupPolicy, found: _Found, usual: int, cause: str
 ) -> tuple[BackupState, str]:
     """Return the state of a guest's backups, and what is wrong."""
     newest = found.usable[-1] if found.usable else None
-    is_late = newest is None or newest.taken_at + SKEW < needed_since(policy, now)
+    now = builder.inputs.cluster_now
+    since = needed_since(policy, now)
+    is_late = newest is None or newest.taken_at + SKEW < since
+    if is_late and policy.data_loss_max is None:
+        is_late = not daily_backups.is_enough(builder, found.usable, policy.schedule, since)
     if found.backups and (last := found.backups[-1]).lacks_key:
         why = no_key_text(last.storage, last.key)
         return BackupState.DAMAGED, f"the newest backup can't be restored: {why}"

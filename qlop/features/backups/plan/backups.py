@@ -13,6 +13,7 @@ from datetime import datetime
 from qlop.features.backups.plan import (
     backup_jobs,
     backup_mode,
+    daily_backups,
     first_run,
     job_retention,
     missed_job,
@@ -34,7 +35,7 @@ from qlop.model.orders.orders import Restore
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.reading import Known
 from qlop.model.times.local_time import local_text
-from qlop.model.verdict import Hold
+from qlop.model.verdict import Held, Hold
 from qlop.rules.builder import schedule_times
 from qlop.rules.builder.capacity import storage_on
 from qlop.rules.builder.plan_builder import PlanBuilder
@@ -44,7 +45,8 @@ from qlop.rules.data import judged_backup
 from qlop.rules.data.disk_data import DiskData
 from qlop.rules.lost_answers import SKEW
 from qlop.rules.new_vmid import exposed_backups
-from qlop.rules.ownership.marks import mark_of
+from qlop.rules.ownership.marks import config_of, mark_of
+from qlop.rules.preconditions import suspend
 
 
 def plan_backups(
@@ -80,6 +82,8 @@ def plan_backups(
         builder.replan_at(following - builder.inputs.cluster_ahead)
     due = schedule_times.last_due(policy.schedule, now)
     if due is not None and is_due(builder, guest, policy, due):
+        if suspension := suspend.hold_of_guest(builder.orders, want, (guest.node,)):
+            return _while_suspended(builder, want, guest, policy, due, suspension=suspension)
         is_again = _without_key(builder, guest, policy, due) is not None
         if mode is BackupMode.STOP and (
             is_again or backup_mode.stop_warnings(guest, builder.capacity)
@@ -98,12 +102,31 @@ def plan_backups(
     return _pausing_locked(builder, deletions)
 
 
+def _while_suspended(
+    builder: PlanBuilder,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    policy: BackupPolicy,
+    due: datetime,
+    *,
+    suspension: Held,
+) -> Proposal:
+    """Return the daily backup of a suspended guest, or why it waits."""
+    if why := daily_backups.why_waiting(builder, guest, policy.storage, policy.schedule):
+        return Proposal(held=replace(suspension, message=f"{suspension.message} {why}"))
+    if is_node_busy(builder, guest):
+        return Proposal()
+    policy = replace(policy, mode=BackupMode.SNAPSHOT)
+    step = _backup(builder, want, guest, config_of(guest), policy, due, is_daily=True)
+    return sending.attempt(builder, guest, step)
+
+
 def is_due(
     builder: PlanBuilder, guest: ObservedGuest, policy: BackupPolicy, due: datetime
 ) -> bool:
     """Return whether qlop owes a guest the backup for a scheduled time."""
     listed = job_retention.archives_of(builder.inputs.observed, guest.vmid, policy.storage)
-    if isinstance(listed, Known) and _has_one(builder, listed.value, due):
+    if isinstance(listed, Known) and has_one(builder, listed.value, due):
         return False
     return not first_run.is_before_schedule(builder, guest, policy, due)
 
@@ -125,7 +148,7 @@ def _pausing_locked(builder: PlanBuilder, deletions: Iterable[ProposedAction]) -
     return Proposal(steps=tuple(steps), warnings=warnings)
 
 
-def _has_one(builder: PlanBuilder, backups: Iterable[Archive], due: datetime) -> bool:
+def has_one(builder: PlanBuilder, backups: Iterable[Archive], due: datetime) -> bool:
     """Return whether a usable backup was made at or after a scheduled time."""
     return any(
         backup.is_usable and backup.taken_at >= due - SKEW
@@ -162,7 +185,7 @@ def _missed_backup(
     listed = job_retention.archives_of(builder.inputs.observed, guest.vmid, policy.storage)
     if (
         not isinstance(listed, Known)
-        or _has_one(builder, listed.value, due)
+        or has_one(builder, listed.value, due)
         or is_node_busy(builder, guest)
         or not _is_mounted(builder, guest, policy)
         or backup_jobs.why_not_as_declared(builder, service) is not None
@@ -172,6 +195,8 @@ def _missed_backup(
         why = f"storage {policy.storage} has no room for it and for the job's next one"
         return Proposal(warnings=(f"The backup that the job has missed is not made up: {why}.",))
     policy = replace(policy, mode=BackupMode.SNAPSHOT, schedule=schedule)
+    if suspension := suspend.hold_of_guest(builder.orders, want, (guest.node,)):
+        return _while_suspended(builder, want, guest, policy, due, suspension=suspension)
     step = _backup(builder, want, guest, have, policy, due, is_missed=True)
     return sending.ask_before_pause(builder, want, sending.attempt(builder, guest, step))
 
@@ -206,6 +231,7 @@ def _backup(  # noqa: PLR0917 - the parameters of every rule, and two more
     due: datetime,
     *,
     is_missed: bool = False,
+    is_daily: bool = False,
 ) -> ProposedAction:
     at, run = local_text(due, policy.schedule.zone), f"{due:%Y-%m-%dT%H:%MZ}"
     reason = f"there is no backup since {at} ({policy.schedule.text})"
@@ -214,11 +240,12 @@ def _backup(  # noqa: PLR0917 - the parameters of every rule, and two more
         reason = f"its backup can't be restored: {archives.no_key_text(lost.storage, lost.key)}"
     elif is_missed:
         reason = f"the backup job of PVE has missed the guest at {at}"
+    notes_for = archives.daily_notes if is_daily else archives.notes_template
     action = BackUpGuest(
         **on_guest(want.name, guest),
         storage=policy.storage,
         mode=policy.mode,
-        notes=archives.notes_template(builder.inputs.desired.cluster.name),
+        notes=notes_for(builder.inputs.desired.cluster.name),
         due=run,
     )
     return ProposedAction(

@@ -1,14 +1,22 @@
 """Make one last backup of a replaced or removed guest, without deleting older ones.
 
 It is made at the next scheduled time, not at once. A backup locks its guest, and a replacement is
-most often undone in its first minutes.
+most often undone in its first minutes. A removed guest that runs gets daily backups until somebody
+decides about it.
 """
 
 from dataclasses import replace
 from datetime import datetime
 from itertools import pairwise
 
-from qlop.features.backups.plan import backup_jobs, backups, job_guests, job_retention, sending
+from qlop.features.backups.plan import (
+    backup_jobs,
+    backups,
+    daily_backups,
+    job_guests,
+    job_retention,
+    sending,
+)
 from qlop.model.action.action import BackUpGuest
 from qlop.model.archives import archives, backup_job
 from qlop.model.archives.backup_job import policy_of_job
@@ -28,7 +36,7 @@ from qlop.model.verdict import Held, Hold
 from qlop.rules.builder import schedule_times
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal, on_guest, precondition_of
-from qlop.rules.data.backup_jobs import own_jobs
+from qlop.rules.data.backup_jobs import jobs_by_guest, own_jobs
 from qlop.rules.dead_node import moved_guest
 from qlop.rules.lost_answers import SKEW
 from qlop.rules.ownership.lineage import was_used
@@ -53,13 +61,57 @@ def plan_last_backups(builder: PlanBuilder) -> None:
         if guest is None or held.reason not in _KEPT:
             continue  # The verdict of an action in flight may name a guest that does not exist.
         with builder.planning(name):
+            replica = builder.replicas.get(guest.vmid)
+            if replica is None:
+                continue
+            proposal = Proposal()
             if guest.power is Power.STOPPED and job_guests.is_out_of_use(builder, guest.vmid):
-                replica = builder.replicas[guest.vmid]
                 proposal = _last_backup(builder, name, replica, guest)
-                if proposal.steps:
-                    builder.add_actions(name, guest.vmid, replica, replace(proposal, held=held))
-                elif proposal.held is not None:
-                    builder.warn(name, f"{proposal.held.message} {proposal.held.remedy}")
+            elif held.is_stuck:
+                proposal = _daily_backup(builder, name, replica, guest)
+            if proposal.steps:
+                builder.add_actions(name, guest.vmid, replica, replace(proposal, held=held))
+            elif proposal.held is not None:
+                builder.warn(name, f"{proposal.held.message} {proposal.held.remedy}".rstrip())
+
+
+def _daily_backup(
+    builder: PlanBuilder, name: GuestName, replica: ReplicaId, guest: ObservedGuest
+) -> Proposal:
+    """Return the backup of a removed guest that is still in use, unless a job of qlop makes it."""
+    inputs = builder.inputs
+    policy = _policy(builder, replica, guest)
+    if policy is None or guest.vmid in jobs_by_guest(builder):
+        return Proposal()
+    builder.ask(Questions(archives=True, objects=frozenset({SubjectKind.BACKUP_JOB})))
+    storage = StorageId(policy.place)
+    schedule = policy.schedule(inputs.desired.cluster.policy.timezone)
+    if following := schedule_times.next_due(schedule, inputs.cluster_now):
+        builder.replan_at(following - inputs.cluster_ahead)
+    due = schedule_times.last_due(schedule, inputs.cluster_now)
+    listed = job_retention.archives_of(inputs.observed, guest.vmid, storage)
+    if due is None or not isinstance(listed, Known) or backups.has_one(builder, listed.value, due):
+        return Proposal()
+    if daily_backups.is_enough(builder, listed.value, schedule, due):
+        return Proposal()
+    if why := daily_backups.why_waiting(builder, guest, storage, schedule):
+        return Proposal.hold(Hold.ORPHANED, why)
+    if backups.is_node_busy(builder, guest):
+        return Proposal()
+    action = BackUpGuest(
+        **on_guest(name, guest),
+        storage=storage,
+        mode=BackupMode.SNAPSHOT,
+        notes=archives.daily_notes(inputs.desired.cluster.name),
+        due=f"{due:%Y-%m-%dT%H:%MZ}",
+    )
+    step = ProposedAction(
+        action=action,
+        reason="the guest has no manifest, but still runs",
+        impact=Impact.HOT,
+        precondition=precondition_of(config_of(guest), Power.RUNNING),
+    )
+    return sending.attempt(builder, guest, step)
 
 
 def _last_backup(

@@ -24,7 +24,7 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.verdict import Hold, held_in
 from qlop.rules.builder.plan_builder import PlanBuilder
-from qlop.rules.builder.proposal import Proposal
+from qlop.rules.builder.proposal import Proposal, in_sequence
 from qlop.rules.gates import late_order
 from qlop.rules.ownership.marks import config_of
 from qlop.rules.preconditions import suspend
@@ -33,6 +33,8 @@ from qlop.rules.replacement import predecessor
 
 _NEED_A_DECISION = frozenset({Hold.BACKUPS_AT_RISK, Hold.APPROVAL})
 """People must hear of these holds of a backup, also if the guest has another hold."""
+_CHOSEN = frozenset({Hold.SUSPENDED, Hold.FROZEN})
+"""People hear of these only when the backups are late."""
 
 
 def plan_copies(builder: PlanBuilder) -> list[GuestName]:
@@ -49,10 +51,16 @@ def plan_left_over(builder: PlanBuilder, names: Iterable[GuestName]) -> None:
     """Add them for these guests, if their other actions were held since. No gate follows."""
     for want, guest in _idle(builder, names):
         with builder.planning(want.name):
-            if suspend.hold_of_guest(builder.orders, want, (guest.node,)) is None:
-                steps = _due(builder, want, guest)
-                if steps and not any(takes_down(one.action, one.impact) for one in steps):
-                    builder.add_care(want, steps)
+            steps = _due(builder, want, guest)
+            interrupts = any(takes_down(step.action, step.impact) for step in steps)
+            if steps and not interrupts and not _is_suspended(builder, want, steps):
+                builder.add_care(want, steps)
+
+
+def _is_suspended(
+    builder: PlanBuilder, want: DesiredGuest, steps: tuple[ProposedAction, ...]
+) -> bool:
+    return suspend.hold_of(builder, in_sequence(steps, *want.replica)) is not None
 
 
 def _idle(
@@ -122,10 +130,10 @@ def _due(
     if held := scheduled.held or first.held:
         if held.reason in _NEED_A_DECISION:
             builder.hold_care(want.name, held)
-        elif is_held:
-            builder.warn(want.name, f"No backup is made. {held.message} {held.remedy}".strip())
-        else:
+        elif not is_held:
             builder.hold(want.name, held)
+        elif held.reason not in _CHOSEN:
+            builder.warn(want.name, f"No backup is made. {held.message} {held.remedy}".strip())
     paused = [
         step
         for part in parts
@@ -133,4 +141,9 @@ def _due(
         if builder.backoff_hold(action_id(step.action)) is not None
     ]
     ready = (tuple(one for one in part.steps if one not in paused) for part in parts)
-    return next(filter(None, ready), tuple(paused[:1]))
+    # A snapshot or a protection that waits for a suspension must not delay the backup.
+    return min(
+        filter(None, ready),
+        key=lambda steps: _is_suspended(builder, want, steps),
+        default=tuple(paused[:1]),
+    )

@@ -15,6 +15,7 @@ from tests import builders as b
 from tests.cycle.safety.backups import note
 from tests.features.backups.plan.test_backup_jobs import DAILY, archive
 from tests.features.backups.plan.test_backups import MARK, NO_JOBS, plan_of, source
+from tests.features.backups.plan.test_daily_backups import stopped
 
 HOUR, DAY = timedelta(hours=1), timedelta(days=1)
 
@@ -63,7 +64,7 @@ def test_lack_of_a_backup_is_expected_only_before_the_first_one(ago, archives, e
 
 def test_first_backup_is_not_expected_while_qlop_makes_none():
     freeze = Freeze(id="f", at=b.NOW, by="ani", reason="", until=None)
-    given = replace(site(written(HOUR)), orders=orders_of([freeze]))
+    given = replace(stopped(site(written(HOUR))), orders=orders_of([freeze]))
     given = replace(given, desired=b.desired(b.desired_guest(options={"onboot": "1"})))
     services = site().desired.services
     given = replace(given, desired=replace(given.desired, services=services))
