@@ -5,11 +5,15 @@ import json
 import re
 import signal
 from collections.abc import Iterator
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
 
+from qlop.adapters.journal.orderbook import SqliteOrderBook
 from qlop.model.guest.guest import GuestKind
+from qlop.model.ids import OrderId
+from qlop.model.orders.orders import Scope, ScopeKind, Suspend
 from tests.e2e import served
 from tests.e2e.pseudo_terminal import PseudoTerminal
 from tests.e2e.served import Site
@@ -19,6 +23,8 @@ pytestmark = [
     pytest.mark.slow,  # runs the daemon, and commands on a terminal
     pytest.mark.timeout(240),
 ]
+
+SUSPENSION = OrderId("c0ffee00")
 
 
 @pytest.fixture
@@ -49,20 +55,36 @@ def test_commands_do_the_work_if_no_daemon_runs(site: Site) -> None:
     assert "Guest 10000 will be app again" in site.qlop("recreate", "app").stderr
 
 
+def suspend_for_a_copy(site: Site) -> None:
+    """Give the suspension of ``copy-server``, for which even an ordered backup waits."""
+    now = datetime.fromtimestamp(site.now(), UTC)
+    order = Suspend(
+        id=SUSPENSION,
+        at=now,
+        by="ani",
+        reason="",
+        until=now + timedelta(hours=1),
+        scope=Scope(kind=ScopeKind.SERVICE, name="app"),
+        is_for_server_copy=True,
+    )
+    with contextlib.closing(SqliteOrderBook(site.journal.with_name("orders.sqlite3"))) as book:
+        book.append(order)
+
+
 def test_terminal_waits_for_the_daemon_and_ctrl_c_keeps_the_order(site: Site) -> None:
     environment = served.clean_environment(site.environment)
     with served.run_daemon(site) as daemon:
         served.wait_until(daemon.is_converged)
-        assert site.qlop("suspend", "--all", "--for", "1h").returncode == 0
+        suspend_for_a_copy(site)
         with PseudoTerminal(environment, "backup", "app", "--storage", "nas") as held:
             assert held.exit_code() == 3, held.text
-        assert re.search(r"waits: .* froze all changes", held.text)
+        assert re.search(r"waits: .* suspended changes", held.text)
         with PseudoTerminal(environment, "backup", "app", "--storage", "nas") as stopped:
             stopped.wait_for("Ctrl-C ends only the waiting")
             stopped.process.send_signal(signal.SIGINT)
             assert stopped.exit_code() == 130, stopped.text
         assert "The order stays. The daemon continues it." in stopped.text
-        site.qlop("revoke", "freeze")
+        site.qlop("revoke", SUSPENSION)
         served.wait_until(
             lambda: "succeeded" in daemon.get("/history?as=text")[1].partition("back up app (")[2]
         )
