@@ -97,3 +97,13 @@ def test_copy_that_never_passes_is_told_once_and_can_be_accepted(tmp_path):
         assert second["result"] == "not-verified"
         assert second["backup"] != first["backup"]
         assert not site.told("restore test")
+
+
+def test_missing_privilege_on_the_runner_is_named(tmp_path):
+    with adopted(tmp_path, spec=with_runner("erp-app")) as site:
+        prepared(site, "erp-app", CHECK)
+
+        message = back_up_and_test(site, "erp-app")["message"]
+
+        assert "VM.GuestAgent.Unrestricted" in message
+        assert "Write it as `address`" not in message

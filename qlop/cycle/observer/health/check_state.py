@@ -36,8 +36,6 @@ class CheckProgress:
     answered_at: datetime
     good: int = 0
     bad: int = 0
-    has_reason: bool = False
-    """Whether ``message`` comes from an answer, and not from ``begin``."""
     declined_for: int = 0
     """For how many more failures a ``DECLINED`` reply counts."""
     silent_for: int = 0
@@ -181,7 +179,5 @@ def _with_condition(
     before: CheckProgress, condition: Condition, message: str, now: datetime
 ) -> CheckProgress:
     """Return the check with a condition. If it is the same as before, its start time stays."""
-    if before.condition is condition:
-        # The first reason stays, so that the message does not change all the time.
-        return before if before.has_reason else replace(before, message=message, has_reason=True)
-    return replace(before, condition=condition, message=message, since=now, has_reason=True)
+    since = before.since if before.condition is condition else now
+    return replace(before, condition=condition, message=message, since=since)

@@ -84,6 +84,18 @@ def after(*answers: tuple[float, Answer]) -> check_state.CheckProgress:
             "PVE does not answer",
             id="pve-does-not-answer",
         ),
+        pytest.param(
+            [(0, SILENT), (10, UNASKED)],
+            Condition.UNKNOWN,
+            "PVE does not answer",
+            id="newest-reason-of-an-unknown-check",
+        ),
+        pytest.param(
+            [(60, SILENT), (70, SILENT), (80, SILENT), (90, WRONG)],
+            Condition.UNHEALTHY,
+            "500",
+            id="newest-reason-of-a-failed-check",
+        ),
     ],
 )
 def test_condition_of_a_check(
