@@ -5,8 +5,16 @@ from uuid import UUID
 
 import pytest
 
-from tests.inherited.site import adopted, watched
-from tests.inherited.test_failback import back_up, flat, pasted, volumes
+from tests.inherited.site import adopted, part, watched
+from tests.inherited.test_failback import (
+    FAILBACK,
+    back_up,
+    changed,
+    flat,
+    lose_node,
+    pasted,
+    volumes,
+)
 from tests.inherited.test_failback_agents import IN_SCRIPT, replace_after_node_death
 from tests.inherited.test_reported_checks import checks_file
 
@@ -125,3 +133,19 @@ def test_checks_that_do_not_run_are_no_result(tmp_path):
 
         assert f"`qlop discover {vmid}`" in assert_kept(site)
         assert_freed(site, f"--works {vmid}")
+
+
+def test_guest_whose_application_fails_at_home_is_not_done(tmp_path):
+    spec = changed(part("intranet"), "intranet", scsi0="nas:16,format=qcow2", ide2="nas:cloudinit")
+    with adopted(tmp_path, spec=spec) as site:
+        site.add("intranet", "health: [{http: {port: 80}, reportOnly: true}]")
+        site.wait(60)
+        lose_node(site)
+        site.do("node pve2 up", wait_s=90)
+        site.do(f"guest {site.guest('intranet').vmid} app wrong")
+
+        said = flat(site.type(f"{FAILBACK} --yes"))
+
+        assert (site.guest("intranet").node, site.exit_code) == ("pve2", 3), said
+        assert "intranet: It runs on pve2, but it is not healthy: http :80" in said
+        assert "Done:" not in said

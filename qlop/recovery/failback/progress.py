@@ -1,15 +1,22 @@
 """Compare the cluster with the plan that a person has confirmed."""
 
 from dataclasses import replace
+from datetime import timedelta
 
 from qlop.model.action.action import MigrateGuest, RemoveObject, ShutdownGuest, StartGuest
 from qlop.model.guest.guest import Power
+from qlop.model.guest.works import BACK, time_to_pass
+from qlop.model.messages.text import sentence
 from qlop.model.observed import ha_objects
+from qlop.model.observed.state import ObservedGuest
+from qlop.model.plan import coming_back
 from qlop.model.plan.failback import Failback
 from qlop.model.plan.plan import Plan, PlanInput, Planned, PlannedAction
 from qlop.model.plan.relocation import MIGRATIONS
 from qlop.model.subject import SURVIVE_KINDS
 from qlop.model.value_class import value_class
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.preconditions.signs_of_life import Life, sign_of
 
 _TASKS = MIGRATIONS | {"qmdestroy", "vzdestroy", "imgdel"}
 
@@ -54,14 +61,60 @@ class Progress:
         agreed = {guest.name for guest in self.agreed.ready}
         return not self.stopped and agreed.isdisjoint(guest.name for guest in self.rest.ready)
 
+    @property
+    def not_back(self) -> dict[str, str]:
+        """Return why guests do not work, although all their steps are done."""
+        reasons = why_not_back(PlanBuilder(self.inputs), self.agreed)
+        for guest in self.rest.ready:
+            reasons.pop(guest.name, None)
+        return reasons
+
+    @property
+    def time_to_pass(self) -> timedelta:
+        """Return how long the checks of these guests may need after a start."""
+        desired = self.inputs.desired
+        wanted = (desired.guests[name] for name in desired.guests.keys() & self.not_back.keys())
+        times = (time_to_pass(desired.services[want.service].all_checks) for want in wanted)
+        return max(times, default=timedelta())
+
     def left(self) -> dict[str, str]:
         """Return why each guest is not as before."""
         reasons = dict.fromkeys(self.stopped, "It is not running. See `qlop status`.")
+        reasons |= self.not_back
         for guest in self.rest.guests:
             reasons[guest.name] = guest.obstacle or f"Not done: {'; '.join(guest.steps)}."
             if guest.name in self.awaits_root:
                 reasons[guest.name] += " Read the output of the block, and the tasks in PVE."
         return reasons
+
+
+def started(inputs: PlanInput, agreed: Failback) -> dict[str, ObservedGuest]:
+    """Return the running guests that the plan moves or starts."""
+    guests = {}
+    for row in agreed.ready:
+        guest = inputs.observed.guests.get(row.vmid) if row.vmid else None
+        if row.starts and guest is not None and guest.power is Power.RUNNING:
+            guests[row.name] = guest
+    return guests
+
+
+def why_not_back(builder: PlanBuilder, agreed: Failback) -> dict[str, str]:
+    """Return why these guests are not back: a failed check, a missing mount or a silent agent."""
+    inputs = builder.inputs
+    reasons = {}
+    for name, guest in started(inputs, agreed).items():
+        replica = builder.replicas.get(guest.vmid)
+        want = builder.wanted.get(replica) if replica else None
+        sign = sign_of(builder, guest, want)
+        why = sign.text if sign.life is Life.DOWN else ""
+        if want is not None:
+            health = inputs.observed.whole_health(guest.vmid)
+            result = coming_back.result_for(inputs, want, guest.vmid, health)
+            if result.works not in BACK:
+                why = sentence(f"It runs on {guest.node}, but it is not healthy: {result.message}")
+        if why:
+            reasons[name] = f"{why} See `qlop explain {name}`."
+    return reasons
 
 
 def shown_part(agreed: Failback, plan: Plan) -> Plan:

@@ -29,12 +29,13 @@ from qlop.model.text.json_value import Plain
 from qlop.model.text.line import Span, Tone, line
 from qlop.model.value_class import value_class
 from qlop.prediction.preview import problem_of
-from qlop.recovery.failback import failback_plan
+from qlop.recovery.failback import failback_plan, progress
 from qlop.recovery.failback.failback_plan import Wishes
 from qlop.recovery.failback.progress import Progress
 from qlop.reporting import tty
 from qlop.reporting.render import failback_block
 from qlop.reporting.render.failback import guest_document, plan_lines
+from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.watch.oversight.run import known_agents
 
 
@@ -106,7 +107,7 @@ class FailbackOptions:
     ] = False
     restarts: Annotated[
         bool,
-        typer.Option("--allow-restarts", help="With --yes: restart containers to move them."),
+        typer.Option("--allow-restarts", help="With --yes: restart guests that can't move live."),
     ] = False
 
 
@@ -190,7 +191,8 @@ def _inputs_of(seen: CycleResult) -> PlanInput:
     return seen.inputs
 
 
-def _read(wishes: Wishes, given: OrderOptions) -> CycleResult:
+def _read(wishes: Wishes, given: OrderOptions, agreed: Failback | None = None) -> CycleResult:
+    """Read the cluster. With ``agreed``, also find out whether the guests of that plan work."""
     settings = options.settings_of(given.config, given.overrides)
 
     def check(seen: CycleResult) -> None:
@@ -205,10 +207,16 @@ def _read(wishes: Wishes, given: OrderOptions) -> CycleResult:
         return replace(seen, inputs=replace(inputs, known_agents=agents))
 
     def ask(seen: CycleResult) -> Questions:
-        return failback_plan.questions(_inputs_of(with_agents(seen)), wishes)
+        builder = PlanBuilder(_inputs_of(with_agents(seen)))
+        if agreed is not None:
+            progress.why_not_back(builder, agreed)
+        return builder.questions.joined(failback_plan.questions(builder.inputs, wishes))
 
     def must_work(seen: CycleResult) -> set[VmId]:
-        return failback_plan.guests_with_old_data(_inputs_of(seen), wishes.node)
+        vmids = failback_plan.guests_with_old_data(_inputs_of(seen), wishes.node)
+        if agreed is not None:
+            vmids |= {guest.vmid for guest in progress.started(_inputs_of(seen), agreed).values()}
+        return vmids
 
     return with_agents(node_reading.read(settings, ask, check, must_work))
 
@@ -275,7 +283,7 @@ def _follow(
     may_ask: bool,
 ) -> dict[str, str]:
     def look() -> Progress:
-        now = _inputs_of(_read(wishes, given))
+        now = _inputs_of(_read(wishes, given, plan))
         if not now.observed.is_online(plan.node):
             raise CommandError(f"Node {plan.node} is offline again.", "see `qlop status`")
         return Progress(agreed=plan, rest=failback_plan.plan(now, wishes), inputs=now)

@@ -59,6 +59,10 @@ def follow(
         if drain is not None or poll.now() > deadline:
             break
 
+    deadline = poll.now() + max(PATIENCE_S, now.time_to_pass.total_seconds())
+    while now.not_back and poll.now() < deadline:
+        now = look_later()
+
     left = now.left()
     if drain is not None:
         for move in drain.guests:
