@@ -86,8 +86,9 @@ def test_pending_values_need_an_answer(tmp_path):
         assert "--yes" in in_script
         assert (posted.status, "kvm" in posted.message) == (409, True)
         assert guest.run is before
-        site.type(f"qlop restart {VM} --yes --wait", terminal=False)
+        said = site.type(f"qlop restart {VM} --yes --wait", terminal=False)
         assert guest.config["kvm"] == "0"
+        assert "not made yet" not in said
 
 
 def test_stored_order_covers_no_later_pending_value(tmp_path):

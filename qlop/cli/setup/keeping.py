@@ -60,7 +60,8 @@ def allow(installation: Installation) -> None:
                 receiver_unit.remove(installation.units)
         asyncio.run(writer.check())
     sections.put(installation.config, "keep", {"write": True})
-    terminal.say(f"qlop may write to {writers.place_text(settings)}.")
+    rules = " Only its first commit shows whether the branch is protected." if settings.git else ""
+    terminal.say(f"qlop will write to {writers.place_text(settings)}.{rules}")
 
 
 def forbid(installation: Installation) -> None:

@@ -149,8 +149,6 @@ def as_declared(name: str, raw: str, known: manifest_keys.Table) -> tuple[str, s
 
 def _shutdown_text(want: DesiredGuest) -> str:
     force = "then by force" if want.may_stop else "never by force"
-    if want.kind is GuestKind.CONTAINER and not want.may_stop:
-        force = "then by force in a reboot only"
     return f"within {format_span(want.shutdown_timeout)}, {force}"
 
 

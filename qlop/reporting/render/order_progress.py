@@ -343,7 +343,7 @@ def _working(
     kept = f" Guest {old} is stopped and kept." if old is not None else ""
     held = held_in(guest.verdict) if guest.inflight is None else None
     is_held = held is not None and held.reason is not Hold.IN_FLIGHT
-    rest = f"Other changes are not made yet: {held.message}" if held and is_held else ""
+    rest = f"Still open: {held.message}" if held and is_held else ""
     return OrderProgress(Stage.DONE, f"{where}, and is {state}.{kept}", rest)
 
 

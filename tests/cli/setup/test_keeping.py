@@ -80,7 +80,7 @@ def test_existing_site_turns_it_on_and_off(
 
     assert "--keep --yes" in setup(capsys, config, *remedy.words[2:])
     assert state(config) == (Outcome.PASS, set())
-    setup(capsys, config, "--keep", "--yes")
+    assert ("protected" in setup(capsys, config, "--keep", "--yes")) is has_git
     assert state(config) == (Outcome.PASS, {"ask", "plain"})
     setup(capsys, config, "--no-keep")
     assert state(config) == (Outcome.WARN, {"ask", "plain"})

@@ -128,7 +128,8 @@ def drain(
         online = [member.name for member in daemon_status(poll).nodes if member.online]
         return _check_reboot(last, online, given)
     _show_end(last, f"Node {node} is not drained. The drain stays in force.", as_json=as_json)
-    if any(move.hold is Hold.APPROVAL and not move.pending for move in last.guests):
+    asking = (move for move in last.guests if move.hold is Hold.APPROVAL)
+    if any(move.approval and not move.pending for move in asking):  # A forced stop has no such id.
         terminal.show_note("To approve the moves and the way back, add --allow-restarts.")
     return options.HELD
 
