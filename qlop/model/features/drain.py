@@ -198,9 +198,13 @@ class MaintenanceStep:
     """The nodes for which ``without_spare`` is true."""
     warnings: tuple[str, ...] = ()
     """What may go wrong, each with the way to prevent it."""
+    restarted_back: frozenset[VmId] = frozenset()
+    """The VMs that leave live, and return to a lesser processor with a restart."""
 
     def has_shown(self, move: GuestMove) -> bool:
         """Return whether a move is in this plan. Only the way out applies the changes in it."""
+        if move.target == self.node and move.vmid in self.restarted_back:
+            return not move.pending_digest
         return any(
             (one.vmid, one.mode) == (move.vmid, move.mode)
             and move.pending_digest in {"", one.pending_digest if move.target != self.node else ""}

@@ -25,6 +25,17 @@ _CPU_TYPES = {
 _LINUX_FLAGS = frozenset({"aes", "pcid", "pdpe1gb"})
 """The additional flags that have the same name on the node."""
 
+_GUEST_FLAGS = re.compile(
+    r"(?:avx|amx|sse|ssse|bmi|xsave|sha_|3dnow|movdir).*|abm|adx|aes|clflushopt|clwb|clzero|cx16|f16c"
+    r"|fma4?|fsgsbase|gfni|hle|invpcid|la57|lahf_lm|movbe|mpx|nx|pcid|pclmulqdq|pdpe1gb|pku|pni|popcnt"
+    r"|rdpid|rdrand|rdseed|rdtscp|rtm|serialize|smap|smep|svm|tbm|tsxldtrk|vaes|vmx|vpclmulqdq|xop"
+)
+"""The instructions and modes on which a running guest may rely.
+
+The other flags of /proc/cpuinfo are about power, firmware, virtualization and mitigations. They differ
+between equal processors, and each kernel adds some.
+"""
+
 _MACHINE_VERSION = re.compile(r"\d+\.\d+(?:\+pve\d+)?")
 
 
@@ -48,6 +59,9 @@ class StartNeeds:
     uses_kvm: bool = False
     cpu_flags: frozenset[str] = frozenset()
     has_other_cpu_flags: bool = False
+    has_node_cpu: bool = False
+    """Whether the VM gets the flags of the node on which it starts, except ``removed_cpu_flags``."""
+    removed_cpu_flags: frozenset[str] = frozenset()
     is_cpu_tried: bool = False
     """Whether the guest runs with this CPU type on ``home``."""
     contents: Mapping[StorageId, str] = field(default_factory=dict)
@@ -70,16 +84,23 @@ class StartNeeds:
         """Return whether some usual processors can't run the guest."""
         return bool(self.cpu_flags or self.has_other_cpu_flags or self.options.get("hugepages"))
 
+    def usable(self, flags: Iterable[str]) -> set[str]:
+        """Return those flags of its node that the guest can use while it runs."""
+        if self.has_node_cpu:
+            return set(filter(_GUEST_FLAGS.fullmatch, flags)) - self.removed_cpu_flags
+        return set(self.cpu_flags.intersection(flags))
+
 
 def of_hardware(kind: GuestKind, options: Options, disks: Sequence[Disk] | None) -> StartNeeds:
     """Return the needs that follow from options, and from drives if they are known."""
     is_vm, cpu = kind is GuestKind.VM, _properties(options, "cpu")
     uses_kvm = is_vm and options.get("kvm") != "0"
     model = cpu.get("cputype") or "kvm64"
-    if not uses_kvm or model == "host":  # PVE enforces no flag then.
-        model, cpu = "host", {}
     added = {flag[1:] for flag in cpu.get("flags", "").split(";") if flag.startswith("+")}
     removed = {flag[1:] for flag in cpu.get("flags", "").split(";") if flag.startswith("-")}
+    if not uses_kvm or model == "host":  # PVE enforces no flag then.
+        model = "host"
+        added = set()
     if options.get("hugepages") == "1024":
         added.add("pdpe1gb")
     has_drive = disks is None or any(map(is_cloud_init_drive, disks))
@@ -99,6 +120,8 @@ def of_hardware(kind: GuestKind, options: Options, disks: Sequence[Disk] | None)
         cpu_flags=(frozenset(_CPU_TYPES.get(model, "").split()) - removed)
         | (added & _LINUX_FLAGS),
         has_other_cpu_flags=model not in _CPU_TYPES or not added <= _LINUX_FLAGS,
+        has_node_cpu=uses_kvm and model in {"host", "max"},
+        removed_cpu_flags=frozenset(removed),
         # ``check_volume_storage_type`` (PVE/QemuServer.pm). PVE/LXC.pm mounts each subvolume.
         contents={
             disk.storage: "images" if is_vm else "rootdir"

@@ -24,7 +24,7 @@ from qlop.model.units import rounded_size
 from qlop.model.value_class import value_class
 from qlop.recovery.failback import obstacles, root_work
 from qlop.rules.builder.plan_builder import PlanBuilder
-from qlop.rules.changes import migration
+from qlop.rules.changes import migration, ways_to_move
 from qlop.rules.dead_node import moved_guest
 from qlop.rules.failback import home_orders, old_disks, returning
 from qlop.rules.failback.returning import Returning
@@ -57,7 +57,7 @@ def questions(inputs: PlanInput, wishes: Wishes) -> Questions:
     builder = PlanBuilder(inputs)
     moved_guest.watch(builder)
     _plan(builder, wishes)
-    return builder.questions.joined(chores.QUESTIONS)
+    return builder.questions.joined(builder.capacity.questions()).joined(chores.QUESTIONS)
 
 
 def guests_with_old_data(inputs: PlanInput, node: NodeName) -> set[VmId]:
@@ -272,6 +272,7 @@ def _obstacle_of_partner(entry: Returning, wishes: Wishes) -> str:
         else:
             needs_restart = migration.mode_of(partner) is MigrationMode.RESTART
             is_held = bool(_obstacle(other, wishes)) or (needs_restart and not wishes.restarts)
+            is_held |= bool(ways_to_move.why_not_live_to(entry.builder, partner, entry.node))
         if is_held:
             return f"An HA rule would take {partner.name} along, which is left for later."
     return ""
@@ -318,10 +319,16 @@ def _warnings(entry: Returning, guest: ObservedGuest) -> Iterator[str]:
 def _with_move(
     row: GuestReturn, entry: Returning, guest: ObservedGuest, wishes: Wishes
 ) -> GuestReturn:
-    mode = migration.mode_of(guest)
+    not_live = ways_to_move.why_not_live_to(entry.builder, guest, entry.node)
+    mode = MigrationMode.RESTART if not_live else migration.mode_of(guest)
     obstacle = ""
     if mode is MigrationMode.RESTART and not wishes.restarts:
         obstacle = "Its move needs a restart. To allow that, add `--allow-restarts`."
+    if not_live and entry.is_moved_by_root:
+        obstacle = (
+            f"It can't move live, because {not_live}. Shut it down in PVE, and start it again when"
+            " it has moved. To leave the guests where they are, add `--stay`."
+        )
     if entry.node in entry.builder.capacity.drained:
         obstacle = f"Node {entry.node} is drained. End its maintenance first."
     if obstacle:
@@ -333,6 +340,8 @@ def _with_move(
     }[mode]
     if mode is MigrationMode.RESTART and config_of(guest).pending:
         how += f" and applies pending changes of {', '.join(sorted(config_of(guest).pending))}"
+    if not_live:
+        how += f" ({not_live})"
     if entry.needs_job_home:
         how += ", with a replication job only for this move"
     return replace(

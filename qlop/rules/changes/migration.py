@@ -9,7 +9,7 @@ from enum import IntEnum, auto
 from qlop.model.action.action import Action, MigrateGuest
 from qlop.model.action.action_id import action_id
 from qlop.model.action.verb import Verb
-from qlop.model.desired.change_policy import PLACEMENT, ChangeMode, rank, strictest
+from qlop.model.desired.change_policy import PLACEMENT, POWER, ChangeMode, rank, strictest
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.device import is_cloud_init_drive, is_local_path, template_of
 from qlop.model.guest.guest import Disk, GuestKind, MigrationMode, Power
@@ -29,7 +29,7 @@ from qlop.rules.builder import backoff
 from qlop.rules.builder.capacity import Capacity, promised_bytes, storage_on
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.plan_facts import PlanFacts, once_per_plan
-from qlop.rules.builder.proposal import Proposal, in_sequence, on_guest
+from qlop.rules.builder.proposal import Proposal, in_sequence, on_guest, precondition_of
 from qlop.rules.changes import (
     ha_move,
     leftovers,
@@ -39,7 +39,9 @@ from qlop.rules.changes import (
     replication_targets,
     ways_to_move,
 )
+from qlop.rules.changes.ways_to_move import Processor
 from qlop.rules.config import allowed_changes, can_start, device_check
+from qlop.rules.gates import forced_stop
 from qlop.rules.ownership import ha, ownership
 from qlop.rules.ownership.marks import config_of
 from qlop.rules.placement import choose_node
@@ -69,8 +71,10 @@ def plan_migration(
     if isinstance(target, Held):
         return Proposal(held=target)
     reason += ha_move.note(builder, guest, want.shutdown_timeout)
+    not_live = ways_to_move.why_not_live_to(builder, guest, target)
+    moving = replace(guest, power=Power.STOPPED) if not_live else guest
     step = migration_step(
-        want.name, guest, want.shutdown_timeout, observed=observed, target=target, reason=reason
+        want.name, moving, want.shutdown_timeout, observed=observed, target=target, reason=reason
     )
     proposal = _if_allowed(builder, want, guest, step)
     if not proposal.steps:
@@ -80,10 +84,45 @@ def plan_migration(
     # As a step, a move that pauses after a failure would also hold the reboot behind it.
     if held := builder.backoff_hold(action_id(step.action)):
         return Proposal(held=held)
+    if not_live:
+        proposal = ask_for_shutdown(
+            builder, want, guest, shutdown_step(want, guest, step, not_live)
+        )
+        if not proposal.steps:
+            return proposal
     capacity.move_guest_away(guest.node, want.service)
     capacity.add_guest(target, want.service, promised_bytes(guest, want))
     reserve_space(capacity, guest, target)
     return proposal
+
+
+def shutdown_step(
+    want: DesiredGuest, guest: ObservedGuest, later: ProposedAction, why: str
+) -> ProposedAction:
+    """Return the shutdown of a guest that can't move live. Later plans move it and start it."""
+    have = config_of(guest)
+    stop = power.shutdown(want.name, guest, want.shutdown_timeout, force_stop=want.may_stop)
+    return ProposedAction(
+        action=replace(stop, pending=pending_changes.pending_digest(guest)),
+        reason=f"{later.reason}, and the guest can't move live: {why}"
+        + pending_changes.pending_text(want.kind, have),
+        impact=Impact.DOWNTIME,
+        precondition=precondition_of(have, Power.RUNNING),
+    )
+
+
+def ask_for_shutdown(
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, shutdown: ProposedAction
+) -> Proposal:
+    """Return the shutdown before a move, if the policy allows it and a person has approved it."""
+    if forced := forced_stop.instead_of(builder, action_id(shutdown.action), guest):
+        return forced
+    mode = want.change_policy.of(POWER, Impact.DOWNTIME)
+    proposal = allowed_changes.apply_policy(builder, want, shutdown, mode)
+    if not proposal.steps:
+        return proposal
+    # An approval is for one attempt. So a migration that keeps failing can't stop the VM again.
+    return allowed_changes.apply_policy(builder, want, shutdown, ChangeMode.ASK)
 
 
 def attempt_hold(
@@ -324,7 +363,7 @@ def _last_resorts(
 ) -> list[set[NodeName]]:
     """Return the nodes to try only after all others: those without a job, then the failed ones.
 
-    Those with an old cloud-init drive come last.
+    Then come those with an old cloud-init drive, and last those to which a VM can't move live.
     """
     observed, nodes = builder.inputs.observed, builder.inputs.desired.cluster.nodes
     step = migration_step(
@@ -333,7 +372,13 @@ def _last_resorts(
     jobs = replication_targets.jobs_of(guest, observed)
     failed = [{node} for node in failed_targets(builder, step.action, nodes)]
     failed += [{node} for node in leftovers.blocked_nodes(builder, guest, nodes)]
-    return [{*nodes} - jobs.keys(), *failed] if jobs else failed
+    later = [{*nodes} - jobs.keys(), *failed] if jobs else failed
+    processors = {node: ways_to_move.processor_on(builder, guest, node) for node in nodes}
+    if unread := {node for node in nodes if processors[node] is Processor.UNREAD}:
+        later.insert(0, unread)
+    if lesser := {node for node in nodes if processors[node] is Processor.LESSER}:
+        later.append(lesser)
+    return later
 
 
 def failed_targets(

@@ -1,15 +1,27 @@
-"""Say how snapshots limit the move of a guest. A commit, a drain and a failback all ask here."""
+"""Say how snapshots and processors limit a move. A commit, a drain and a failback all ask here."""
 
 from collections.abc import Iterable
+from enum import IntEnum
 
-from qlop.model.ids import StorageId
+from qlop.model.ids import NodeName, StorageId
 from qlop.model.observed.migration import MigrationQuestion
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.changes import replication_targets
+from qlop.rules.config import can_start
 from qlop.rules.ownership.marks import config_of
+
+
+class Processor(IntEnum):
+    """How the processor of another node suits a running VM, the best first."""
+
+    EQUAL = 0
+    GREATER = 1
+    """The VM gets further flags there, so its way back is a restart."""
+    UNREAD = 2
+    LESSER = 3
 
 
 def question(guest: ObservedGuest) -> MigrationQuestion:
@@ -47,6 +59,23 @@ def why_not_live(guest: ObservedGuest, observed: Observed, volumes: Iterable[str
         if not is_replicated or volume in left_out:
             return f"its local disk {volume} has snapshots"
     return ""
+
+
+def processor_on(builder: PlanBuilder, guest: ObservedGuest, node: NodeName) -> Processor:
+    """Return how a node suits a guest. Most guests notice no difference."""
+    lost = can_start.lost_in_move(guest, guest.node, node, builder.capacity)
+    if lost is None:
+        return Processor.UNREAD
+    if lost:
+        return Processor.LESSER
+    gained = can_start.lost_in_move(guest, node, guest.node, builder.capacity)
+    return Processor.GREATER if gained else Processor.EQUAL
+
+
+def why_not_live_to(builder: PlanBuilder, guest: ObservedGuest, node: NodeName) -> str:
+    """Return which flags a running VM would lose on a node. PVE moves it anyway, and it crashes."""
+    lost = sorted(can_start.lost_in_move(guest, guest.node, node, builder.capacity) or ())
+    return f"the processor of {node} lacks {', '.join(lost[:3])}" if lost else ""
 
 
 def way_to_end_snapshots(builder: PlanBuilder, guest: ObservedGuest) -> str:

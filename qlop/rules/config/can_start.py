@@ -16,7 +16,7 @@ from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.source_file import CD_NAME
 from qlop.model.guest.start_needs import StartNeeds
 from qlop.model.ids import GuestName, NodeName, ServiceName, StorageId
-from qlop.model.observed.config_versions import as_written
+from qlop.model.observed.config_versions import as_running, as_written
 from qlop.model.observed.node_offers import Bridge, Site
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import ProposedAction
@@ -327,7 +327,7 @@ def _of_processor(needs: StartNeeds, node: NodeName, capacity: Capacity) -> Iter
         yield Obstacle(Hold.NO_NODE, "has no hardware virtualization", remedy)
     if lacking := sorted(needs.cpu_flags - cpu.flags):
         yield Obstacle(Hold.NO_NODE, f"has a processor without {', '.join(lacking[:3])}", _CPU)
-    if needs.has_other_cpu_flags and not _is_tried(needs, cpu.flags, capacity):
+    if needs.has_other_cpu_flags and not _is_tried(needs, node, capacity):
         text = "has a processor on which this CPU type has not run"
         yield Obstacle(Hold.NO_NODE, text, _CPU, Weight.UNKNOWN)
     pages = needs.options.get("hugepages")
@@ -338,10 +338,33 @@ def _of_processor(needs: StartNeeds, node: NodeName, capacity: Capacity) -> Iter
         yield Obstacle(Hold.NO_NODE, "may lack free huge pages", remedy, Weight.UNKNOWN)
 
 
-def _is_tried(needs: StartNeeds, flags: frozenset[str], capacity: Capacity) -> bool:
+def _is_tried(needs: StartNeeds, node: NodeName, capacity: Capacity) -> bool:
     """Return whether the guest runs with its CPU type on a processor with no more flags."""
-    own = capacity.cpu(needs.home, ask=True) if needs.home and needs.is_cpu_tried else None
-    return own is not None and own.flags <= flags
+    if needs.home is None or not needs.is_cpu_tried:
+        return False
+    return _lost_flags(needs.home, node, capacity) == frozenset()
+
+
+def lost_in_move(
+    guest: ObservedGuest, source: NodeName, target: NodeName, capacity: Capacity
+) -> set[str] | None:
+    """Return the flags that a running VM can use on ``source`` only. None if they were not read."""
+    if guest.power is Power.STOPPED:
+        return set()
+    needs = start_needs.of_hardware(guest.kind, as_running(config_of(guest)).options, ())
+    if not (needs.has_node_cpu or needs.cpu_flags):
+        return set()
+    lost = _lost_flags(source, target, capacity)
+    return None if lost is None else needs.usable(lost)
+
+
+def _lost_flags(source: NodeName, target: NodeName, capacity: Capacity) -> frozenset[str] | None:
+    """Return the processor flags that only ``source`` has, None if a node has not reported any."""
+    own = capacity.cpu(source, ask=True)
+    other = capacity.cpu(target, ask=True)
+    if own is None or other is None or not other.flags:
+        return None
+    return own.flags - other.flags
 
 
 def _of_storage(storage: StorageId, node: NodeName, capacity: Capacity) -> Iterator[Obstacle]:

@@ -6,7 +6,15 @@ import re
 from pvesim.core.call import Call, Handlers, check_lock, write
 from pvesim.core.engine import World, guest_lock, migration_lock
 from pvesim.core.state import Guest, Run, Task, Volume, Worker
-from pvesim.guests import drives, identity, mapped_devices, migration_checks, power, transfer
+from pvesim.guests import (
+    drives,
+    identity,
+    mapped_devices,
+    migration_checks,
+    power,
+    processor,
+    transfer,
+)
 from pvesim.ha import requests
 from pvesim.ha import rules as ha_rules
 from pvesim.messages import ApiError, Row, TaskError
@@ -419,6 +427,7 @@ def _copy_memory(world: World, guest: Guest, run: Run, target: str, log: Log) ->
     log.say(f"starting VM {guest.vmid} on remote node '{target}'")
     if qemu_options.cpus(guest.config) > world.nodes[target].cores:
         raise TaskError(f"MAX {world.nodes[target].cores} vcpus allowed per VM on this node")
+    processor.check_type(world, run.plugged, target)
     yield world.spec.timing.migrate_s
     log.say("start remote tunnel")
     log.say(f"starting online/live migration on unix:/run/qemu-server/{guest.vmid}.migrate")
@@ -462,6 +471,8 @@ def _arrive(
         volumes.drop(world, volume)
     world.changed(guest)
     copies.migrated(world, guest, target)
+    if processor.loses_flags(world, guest, target):
+        power.hang(world, guest)  # Its kernel panics at the first instruction that is missing.
     guest.node = target
     if guest.run is not None:
         guest.run.pid = world.new_pid(target)

@@ -101,5 +101,5 @@ class OfferReader:
         self._needed = Questions(
             files=frozenset(volume for one in needs for volume in one.volumes),
             mappings=frozenset(device.kind for one in needs for device in one.mappings),
-            cpus=any(one.depends_on_cpu for one in needs),
+            cpus=any(need.depends_on_cpu or need.has_node_cpu for need in needs),
         )

@@ -1,7 +1,8 @@
 """Check whether a node can be emptied and rebooted, with room for one more failure."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from itertools import combinations, islice, product
 
 from qlop.features.drain.plan import plan_moves, progress, quorum, targets
@@ -19,6 +20,8 @@ from qlop.model.orders.active_orders import in_force
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.verdict import Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.changes import ways_to_move
+from qlop.rules.changes.ways_to_move import Processor
 from qlop.rules.placement import search
 from qlop.rules.placement.search import Demand
 
@@ -59,6 +62,7 @@ def step_of(inputs: PlanInput, plan: Plan, node: NodeName) -> MaintenanceStep:
         runs_qlop=any(move.runs_qlop for move in moves),
         obstacles=obstacles,
         targets=planned,
+        restarted_back=_restarted_back(PlanBuilder(inputs), moves),
         warnings=(
             *(f"{one.message} {one.remedy}" for one in at_risk),
             *filter(None, [quorum.qdevice_note(node, inputs.observed)]),
@@ -66,6 +70,17 @@ def step_of(inputs: PlanInput, plan: Plan, node: NodeName) -> MaintenanceStep:
         ),
         without_spare=lacking if needs_spare else (),
     )
+
+
+def _restarted_back(builder: PlanBuilder, moves: Sequence[Move]) -> frozenset[VmId]:
+    """Return the VMs that leave live, and get processor flags that their own node lacks."""
+    vmids = set()
+    for move in moves:
+        if move.target is None or move.in_flight or move.not_live:
+            continue
+        if ways_to_move.processor_on(builder, move.guest, move.target) is Processor.GREATER:
+            vmids.add(move.guest.vmid)
+    return frozenset(vmids)
 
 
 def _only_node(node: NodeName) -> str:
@@ -142,8 +157,8 @@ def best_targets(inputs: PlanInput, moves: Sequence[Move]) -> Targets:
     room = targets.free_capacity(builder)
     if len(room.memory) < 3:  # After a failure, one node must run all guests in any case.
         return best
-    demands = [  # PVE HA chooses the nodes of its guests.
-        targets.demand_of(builder, move, [move.target] if move.is_moved_by_ha else room.memory)
+    demands = [
+        targets.demand_of(builder, move, _alternatives(builder, move, move.target, room.memory))
         for move in sorted(moves, key=lambda move: -move.guest.memory_bytes)
         if move.target
     ]
@@ -161,6 +176,16 @@ def best_targets(inputs: PlanInput, moves: Sequence[Move]) -> Targets:
             best, fewest = tried, count
             variants = islice(_variants(best, demands), CANDIDATES_MAX)
     return best
+
+
+def _alternatives(
+    builder: PlanBuilder, move: Move, target: NodeName, nodes: Iterable[NodeName]
+) -> list[NodeName]:
+    """Return the nodes to which a guest moves as it does to ``target``."""
+    if move.is_moved_by_ha:  # PVE HA chooses the node.
+        return [target]
+    processor_on = partial(ways_to_move.processor_on, builder, move.guest)
+    return [node for node in nodes if processor_on(node) is processor_on(target)]
 
 
 def _variants(first: Targets, demands: Sequence[Demand]) -> Iterator[Targets]:

@@ -10,6 +10,7 @@ from qlop.model.action.traits import kept_running
 from qlop.model.action.verb import Verb
 from qlop.model.guest.guest import MigrationMode, Power
 from qlop.model.guest.owner_mark import is_ours
+from qlop.model.ids import NodeName
 from qlop.model.messages.text import sentence
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Unknown
@@ -72,6 +73,31 @@ def examine(builder: PlanBuilder, moves: Sequence[Move]) -> None:
             move.held = _hardware_hold(builder, move) or _interruption_hold(builder, move)
             move.held = move.held or _first_copy_hold(builder, move)
     builder.ask(Questions(migrations=frozenset(asked)))
+
+
+def examine_target(builder: PlanBuilder, move: Move, target: NodeName) -> None:
+    """Make a restart of a live move to a lesser processor, or hold the move."""
+    move.not_live = move.not_live or ways_to_move.why_not_live_to(builder, move.guest, target)
+    move.held = _interruption_hold(builder, move)
+    if move.held is None and move.is_moved_by_ha:
+        move.held = _ha_choice_hold(builder, move, target)
+
+
+def _ha_choice_hold(builder: PlanBuilder, move: Move, target: NodeName) -> Held | None:
+    """Return that PVE HA may choose a lesser processor. It compares none."""
+    guest = move.guest
+    rule = move.check.rule
+    priorities = builder.inputs.observed.node_limits.priorities.get(guest.vmid, {})
+    for node in sorted(builder.inputs.observed.nodes):
+        if not builder.inputs.observed.is_online(node) or (rule and not rule.allows(node)):
+            continue
+        why = ways_to_move.why_not_live_to(builder, guest, node)
+        if why and priorities.get(node, -1) >= priorities.get(target, -1):
+            return blocked(
+                f"PVE HA may move the guest live to {node}, but {why}.",
+                f"Run on any node: `ha-manager migrate {power.ha_id(guest)} {target}`.",
+            )
+    return None
 
 
 def cluster_hold(builder: PlanBuilder) -> Held | None:
@@ -205,6 +231,8 @@ def _not_live(builder: PlanBuilder, move: Move) -> str:
         return f"it uses the mapped device {move.check.mapped_devices[0]}"
     if devices := _ONLY_WHILE_RUNNING.intersection(move.check.devices):
         return f"it uses {min(devices)}"
+    if move.is_return and (why := ways_to_move.why_not_live_to(builder, move.guest, move.drain)):
+        return why
     return ways_to_move.why_not_live(move.guest, builder.inputs.observed, move.check.in_snapshots)
 
 

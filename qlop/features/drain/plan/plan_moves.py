@@ -10,8 +10,6 @@ from qlop.model.action import expect
 from qlop.model.action.action import MigrateGuest
 from qlop.model.action.action_id import action_id
 from qlop.model.action.verb import Verb
-from qlop.model.desired.change_policy import POWER, ChangeMode
-from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import GuestKind, MigrationMode, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import NodeName
@@ -20,12 +18,11 @@ from qlop.model.verdict import Held, Hold
 from qlop.rules.builder import approvals
 from qlop.rules.builder.approvals import approval_hold
 from qlop.rules.builder.plan_builder import PlanBuilder
-from qlop.rules.builder.proposal import Proposal, in_sequence, precondition_of
-from qlop.rules.changes import ha_move, leftovers, migration, pending_changes, power
+from qlop.rules.builder.proposal import Proposal, in_sequence
+from qlop.rules.changes import ha_move, leftovers, migration
 from qlop.rules.config import allowed_changes, can_start
-from qlop.rules.gates import forced_stop, interruption
+from qlop.rules.gates import interruption
 from qlop.rules.ownership.marks import config_of
-from qlop.rules.placement import search
 
 SHUTDOWN_TIMEOUT = timedelta(seconds=180)
 """How long a container without a manifest may take to shut down: PVE's default."""
@@ -75,8 +72,9 @@ def _choose_targets(builder: PlanBuilder, moves: Sequence[Move]) -> None:
             kept = {node: -1 for node in ordered if node and node in demand.nodes}
             kept |= failed_ranks(builder, move, demand.nodes)
             kept |= {node: -2 for node in demand.nodes if _is_approved(builder, move, node)}
-            demands.append(replace(demand, nodes={**demand.nodes, **kept}))
-    placed = search.place(demands, room)
+            ranks = {**demand.nodes, **kept}
+            demands.append(replace(demand, nodes=targets.by_processor(builder, move, ranks)))
+    placed = targets.place_live_first(demands, room)
     for move in moves:
         move.target = placed.nodes.get(move.guest.vmid)
         needs = targets.needs_of(builder, move)
@@ -84,6 +82,7 @@ def _choose_targets(builder: PlanBuilder, moves: Sequence[Move]) -> None:
             move.target = None  # Another guest of this plan gets the device.
         if move.target is not None:
             targets.reserve(builder, move, move.target)
+            obstacles.examine_target(builder, move, move.target)
     for move in moves:
         if move.target is None:
             tried = (move.drain,) if move.is_return else builder.inputs.desired.cluster.nodes
@@ -180,7 +179,9 @@ def migration_to(
 def _allowed(builder: PlanBuilder, move: Move, step: ProposedAction) -> Proposal:
     """Return the next action if it is allowed now. Without a manifest, a restart needs an approval."""
     want = move.want
-    shutdown = _shutdown(move, want, step) if want is not None and move.not_live else None
+    shutdown = None
+    if want is not None and move.not_live:
+        shutdown = migration.shutdown_step(want, move.guest, step, move.not_live)
     if held := interruption.why_not(builder, move.replica, [shutdown or step]):
         return Proposal(held=held)
     if want is None:
@@ -189,36 +190,12 @@ def _allowed(builder: PlanBuilder, move: Move, step: ProposedAction) -> Proposal
         (planned,) = in_sequence([step], *move.replica)
         held = approval_hold(builder, planned, "to restart the container on another node")
         return Proposal(held=held) if held is not None else Proposal(steps=(step,))
-    policy = want.change_policy
     proposal = allowed_changes.apply_policy(
         builder, want, step, migration.policy_of(want, move.guest, step)
     )
     if shutdown is None or not proposal.steps:
         return proposal
-    if forced := forced_stop.instead_of(builder, action_id(shutdown.action), move.guest):
-        return forced
-    # An approval is for one attempt. So a migration that keeps failing can't stop the VM again.
-    proposal = allowed_changes.apply_policy(
-        builder, want, shutdown, policy.of(POWER, Impact.DOWNTIME)
-    )
-    return (
-        allowed_changes.apply_policy(builder, want, shutdown, ChangeMode.ASK)
-        if proposal.steps
-        else proposal
-    )
-
-
-def _shutdown(move: Move, want: DesiredGuest, later: ProposedAction) -> ProposedAction:
-    """Return the shutdown of a guest that can't move live."""
-    have = config_of(move.guest)
-    stop = power.shutdown(want.name, move.guest, want.shutdown_timeout, force_stop=want.may_stop)
-    return ProposedAction(
-        action=replace(stop, pending=move.pending_digest),
-        reason=f"{later.reason}, and the guest can't move live: {move.not_live}"
-        + pending_changes.pending_text(want.kind, have),
-        impact=Impact.DOWNTIME,
-        precondition=precondition_of(have, Power.RUNNING),
-    )
+    return migration.ask_for_shutdown(builder, want, move.guest, shutdown)
 
 
 def _unmanaged_hold(step: ProposedAction) -> Held:

@@ -23,7 +23,7 @@ from qlop.model.verdict import Converged, Hold
 from qlop.rules.builder.capacity import promised_bytes
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal
-from qlop.rules.changes import replication_targets
+from qlop.rules.changes import replication_targets, ways_to_move
 from qlop.rules.placement import search
 from qlop.rules.placement.search import FreeCapacity
 from qlop.rules.preconditions.readiness import condition_of
@@ -157,8 +157,10 @@ def _may_move(builder: PlanBuilder, move: Move) -> bool:
 
 
 def _is_as_good(builder: PlanBuilder, move: Move, target: NodeName) -> bool:
-    """Return whether a move keeps what the manifests prefer: a node, spread replicas, neighbours."""
+    """Return whether a move is live, and keeps a preferred node, spread replicas and neighbours."""
     assert move.want is not None
+    if ways_to_move.why_not_live_to(builder, move.guest, target):
+        return False
     placement, service, node = move.want.placement, move.want.service, move.guest.node
     here, there = builder.capacity.services(node), builder.capacity.services(target)
     desired = builder.inputs.desired

@@ -13,17 +13,22 @@ from qlop.model.units import rounded_size
 from qlop.model.verdict import Held
 from qlop.rules.builder.capacity import promised_bytes, storage_on
 from qlop.rules.builder.plan_builder import PlanBuilder
-from qlop.rules.changes import ha_move, migration, older_nodes, replication_targets
+from qlop.rules.changes import ha_move, migration, older_nodes, replication_targets, ways_to_move
+from qlop.rules.changes.ways_to_move import Processor
 from qlop.rules.config import can_start
 from qlop.rules.ownership import ha
 from qlop.rules.ownership.marks import config_of
-from qlop.rules.placement import choose_node
-from qlop.rules.placement.search import Demand, FreeCapacity
+from qlop.rules.placement import choose_node, search
+from qlop.rules.placement.search import Demand, FreeCapacity, Placed
 
 WITHOUT_JOB = 1_000_000
 """Added to the rank of a node that is not a replication target of a replicated guest."""
 FAILED = 2 * WITHOUT_JOB
 """The best rank of a node to which the migration has failed."""
+RESTART = 2 * FAILED
+"""The best rank of a node to which a running VM can't move live."""
+_OTHER_PROCESSOR = 1_000
+"""A restart on the way back costs more than the preferences of a manifest."""
 
 
 def free_capacity(builder: PlanBuilder) -> FreeCapacity:
@@ -63,6 +68,33 @@ def demand_of(builder: PlanBuilder, move: Move, nodes: Iterable[NodeName]) -> De
         service=service,
         apart_from=builder.capacity.apart_from(service) if service is not None else frozenset(),
     )
+
+
+def by_processor(
+    builder: PlanBuilder, move: Move, ranks: Mapping[NodeName, int]
+) -> dict[NodeName, int]:
+    """Return the ranks of nodes for a live move, which prefers an equal processor."""
+    if move.mode is not MigrationMode.ONLINE:
+        return dict(ranks)
+    changed = {}
+    for node, rank in ranks.items():
+        processor = ways_to_move.processor_on(builder, move.guest, node)
+        changed[node] = rank + processor * _OTHER_PROCESSOR
+        if processor is Processor.LESSER:
+            changed[node] = RESTART + max(0, rank)
+    return changed
+
+
+def place_live_first(demands: Sequence[Demand], room: FreeCapacity) -> Placed:
+    """Return nodes for the guests. None gets the room that another needs for its live move."""
+    narrowed = []
+    for demand in demands:
+        live = {node: rank for node, rank in demand.nodes.items() if rank < RESTART}
+        narrowed.append(replace(demand, nodes=live or demand.nodes))
+    placed = search.place(narrowed, room)
+    if narrowed == demands:
+        return placed
+    return max(placed, search.place(demands, room), key=lambda result: len(result.nodes))
 
 
 def reserve(builder: PlanBuilder, move: Move, node: NodeName) -> None:

@@ -76,6 +76,9 @@ def step_lines(steps: Sequence[MaintenanceStep]) -> list[Line]:
         )
         if names := [guest.name for guest in step.guests if guest.vmid in step.restarted]:
             lines.append(line(Span(f"   restarted twice: {', '.join(names)}", Tone.WARN)))
+        if names := [guest.name for guest in step.guests if guest.vmid in step.restarted_back]:
+            text = f"   restarted on the way back, to a lesser processor: {', '.join(names)}"
+            lines.append(line(Span(text, Tone.WARN)))
         if names := [
             f"{one.name} ({', '.join(one.pending)})" for one in step.guests if one.pending
         ]:
