@@ -12,6 +12,7 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan import coming_back
 from qlop.model.plan.failback import Failback
 from qlop.model.plan.plan import Plan, PlanInput, Planned, PlannedAction
+from qlop.model.plan.questions import Questions
 from qlop.model.plan.relocation import MIGRATIONS
 from qlop.model.subject import SURVIVE_KINDS
 from qlop.model.value_class import value_class
@@ -64,7 +65,7 @@ class Progress:
     @property
     def not_back(self) -> dict[str, str]:
         """Return why guests do not work, although all their steps are done."""
-        reasons = why_not_back(PlanBuilder(self.inputs), self.agreed)
+        reasons = _why_not_back(PlanBuilder(self.inputs), self.agreed)
         for guest in self.rest.ready:
             reasons.pop(guest.name, None)
         return reasons
@@ -98,7 +99,14 @@ def started(inputs: PlanInput, agreed: Failback) -> dict[str, ObservedGuest]:
     return guests
 
 
-def why_not_back(builder: PlanBuilder, agreed: Failback) -> dict[str, str]:
+def questions(inputs: PlanInput, agreed: Failback) -> Questions:
+    """Return what must be read to tell whether these guests are back."""
+    builder = PlanBuilder(inputs)
+    _why_not_back(builder, agreed)
+    return builder.questions
+
+
+def _why_not_back(builder: PlanBuilder, agreed: Failback) -> dict[str, str]:
     """Return why these guests are not back: a failed check, a missing mount or a silent agent."""
     inputs = builder.inputs
     reasons = {}

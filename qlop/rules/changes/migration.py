@@ -41,7 +41,6 @@ from qlop.rules.changes import (
 )
 from qlop.rules.changes.ways_to_move import Processor
 from qlop.rules.config import allowed_changes, can_start, device_check
-from qlop.rules.gates import forced_stop
 from qlop.rules.ownership import ha, ownership
 from qlop.rules.ownership.marks import config_of
 from qlop.rules.placement import choose_node
@@ -85,9 +84,7 @@ def plan_migration(
     if held := builder.backoff_hold(action_id(step.action)):
         return Proposal(held=held)
     if not_live:
-        proposal = ask_for_shutdown(
-            builder, want, guest, shutdown_step(want, guest, step, not_live)
-        )
+        proposal = ask_for_shutdown(builder, want, shutdown_step(want, guest, step, not_live))
         if not proposal.steps:
             return proposal
     capacity.move_guest_away(guest.node, want.service)
@@ -112,11 +109,9 @@ def shutdown_step(
 
 
 def ask_for_shutdown(
-    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, shutdown: ProposedAction
+    builder: PlanBuilder, want: DesiredGuest, shutdown: ProposedAction
 ) -> Proposal:
     """Return the shutdown before a move, if the policy allows it and a person has approved it."""
-    if forced := forced_stop.instead_of(builder, action_id(shutdown.action), guest):
-        return forced
     mode = want.change_policy.of(POWER, Impact.DOWNTIME)
     proposal = allowed_changes.apply_policy(builder, want, shutdown, mode)
     if not proposal.steps:

@@ -35,7 +35,6 @@ from qlop.recovery.failback.progress import Progress
 from qlop.reporting import tty
 from qlop.reporting.render import failback_block
 from qlop.reporting.render.failback import guest_document, plan_lines
-from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.watch.oversight.run import known_agents
 
 
@@ -207,10 +206,9 @@ def _read(wishes: Wishes, given: OrderOptions, agreed: Failback | None = None) -
         return replace(seen, inputs=replace(inputs, known_agents=agents))
 
     def ask(seen: CycleResult) -> Questions:
-        builder = PlanBuilder(_inputs_of(with_agents(seen)))
-        if agreed is not None:
-            progress.why_not_back(builder, agreed)
-        return builder.questions.joined(failback_plan.questions(builder.inputs, wishes))
+        inputs = _inputs_of(with_agents(seen))
+        asked = failback_plan.questions(inputs, wishes)
+        return asked if agreed is None else asked.joined(progress.questions(inputs, agreed))
 
     def must_work(seen: CycleResult) -> set[VmId]:
         vmids = failback_plan.guests_with_old_data(_inputs_of(seen), wishes.node)

@@ -21,7 +21,7 @@ from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal, in_sequence
 from qlop.rules.changes import ha_move, leftovers, migration
 from qlop.rules.config import allowed_changes, can_start
-from qlop.rules.gates import interruption
+from qlop.rules.gates import forced_stop, interruption
 from qlop.rules.ownership.marks import config_of
 
 SHUTDOWN_TIMEOUT = timedelta(seconds=180)
@@ -195,7 +195,9 @@ def _allowed(builder: PlanBuilder, move: Move, step: ProposedAction) -> Proposal
     )
     if shutdown is None or not proposal.steps:
         return proposal
-    return migration.ask_for_shutdown(builder, want, move.guest, shutdown)
+    if forced := forced_stop.instead_of(builder, action_id(shutdown.action), move.guest):
+        return forced
+    return migration.ask_for_shutdown(builder, want, shutdown)
 
 
 def _unmanaged_hold(step: ProposedAction) -> Held:
