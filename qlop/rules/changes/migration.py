@@ -84,7 +84,11 @@ def plan_migration(
     if held := builder.backoff_hold(action_id(step.action)):
         return Proposal(held=held)
     if not_live:
-        proposal = ask_for_shutdown(builder, want, shutdown_step(want, guest, step, not_live))
+        shutdown = shutdown_step(want, guest, step, not_live)
+        # This also lets qlop ask for a forced stop, if the guest has ignored its shutdown.
+        if held := builder.backoff_hold(action_id(shutdown.action)):
+            return Proposal(held=held)
+        proposal = ask_for_shutdown(builder, want, shutdown)
         if not proposal.steps:
             return proposal
     capacity.move_guest_away(guest.node, want.service)
