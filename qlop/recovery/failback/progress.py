@@ -115,6 +115,8 @@ def _why_not_back(builder: PlanBuilder, agreed: Failback) -> dict[str, str]:
         want = builder.wanted.get(replica) if replica else None
         sign = sign_of(builder, guest, want)
         why = sign.text if sign.life is Life.DOWN else ""
+        if sign.is_only_silent and guest.vmid not in (inputs.known_agents or ()):
+            why = ""  # The agent may never have been installed.
         if want is not None:
             health = inputs.observed.whole_health(guest.vmid)
             result = coming_back.result_for(inputs, want, guest.vmid, health)
