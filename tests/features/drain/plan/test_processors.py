@@ -19,7 +19,7 @@ from tests import builders as b
 from tests.features.drain.plan.clusters import DRAIN, HEAD, audited, cluster, ours, targets, theirs
 from tests.features.drain.plan.test_balance import BIG, asked
 from tests.features.drain.plan.test_drain import seen
-from tests.features.drain.plan.test_refusals import REASONS, said
+from tests.features.drain.plan.test_refusals import REASONS
 
 OLD = "fpu vmx popcnt pni sse4_1 sse4_2 ssse3"
 NEW = f"{OLD} aes avx avx2 bmi1 bmi2 f16c fma abm movbe xsave"
@@ -138,9 +138,9 @@ def test_rebalancing_restarts_no_vm(flags, moved):
 
 
 def test_unmanaged_vm_gets_no_command_for_a_live_move():
-    text = said(with_flags(cluster(vm(guest=theirs())), NEW, OLD, OLD))
+    (move,) = audited(with_flags(cluster(vm(guest=theirs())), NEW, OLD, OLD)).drains[0].guests
 
-    assert ("Shut it down" in text, "--online" in text) == (True, False)
+    assert move.remedy == "Shut it down in PVE. Start it again when it has moved."
 
 
 @pytest.mark.parametrize(
