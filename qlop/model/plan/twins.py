@@ -138,9 +138,9 @@ class Twins:
         present = {vmid: self._present_uses(guest) for vmid, guest in guests.items()}
         twins: dict[VmId, dict[VmId, SharedAddresses]] = {}
         for vmid, others in self._inputs.past_twins.items():
-            for other in others.keys() & guests.keys():
-                if not (present.get(vmid) and present[other]):
-                    twins.setdefault(vmid, {})[other] = others[other]
+            for twin in others.keys() & guests.keys():
+                if not (present.get(vmid) and present[twin]):
+                    twins.setdefault(vmid, {})[twin] = others[twin]
         for use, together in self._with_same_use(present):
             addresses = frozenset(address for address, _ in use)
             for guest, other in permutations(together, 2):
