@@ -121,7 +121,7 @@ def test_commit_of_a_person_still_reboots_after_a_lost_journal(tmp_path):
         assert "qmreboot" in verbs(site, "erp-app")
 
 
-def test_kept_disconnection_makes_no_restart_due(tmp_path):
+def test_disconnection_makes_no_restart_due(tmp_path):
     with adopted(tmp_path, "erp-app", "lis", keeps=True) as site:
         site.add("lis", "health: [{agent: true}]")
         site.add("erp-app", "health: [{agent: true, heal: {restart: true, mode: act}}]")
@@ -129,6 +129,6 @@ def test_kept_disconnection_makes_no_restart_due(tmp_path):
         site.in_gui("erp-app", "PUT", "/config", net0=f"{nic},link_down=1")
         site.do("guest 104 agent hang", wait_s=600)
 
-        assert "linkDown: true" in site.in_git("erp-app.yaml")
+        assert "linkDown: true" not in site.in_git("erp-app.yaml")
         assert site.told("net0 is disconnected")
         assert verbs(site, "erp-app") == []

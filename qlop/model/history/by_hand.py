@@ -104,6 +104,11 @@ class HandChange:
         return is_size and parse_size(self.before) < parse_size(self.after)
 
     @property
+    def is_disconnection(self) -> bool:
+        """Return whether somebody has ticked *Disconnect* on a NIC. It cuts users off, like a stop."""
+        return self.field.endswith(".link_down") and self.after == "1"
+
+    @property
     def asked_at(self) -> datetime:
         """Return the time before which no approval or refusal was about this change."""
         return self.unseen_since or self.noticed_at

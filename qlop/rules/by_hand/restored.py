@@ -18,10 +18,17 @@ from qlop.rules.reverts import fields
 
 
 def undecided(want: DesiredGuest | None, record: Watched | None) -> tuple[HandChange, ...]:
-    """Return the changes that outlast a restore. A restored guest runs, so a shutdown does not."""
+    """Return the changes that outlast a restore."""
     if want is None or record is None or not want.change_policy.asks_by_hand:
         return ()
-    return tuple(one for one in record.open if one.field != POWER and one.approval is None)
+    return tuple(change for change in settings(record) if change.approval is None)
+
+
+def settings(record: Watched) -> list[HandChange]:
+    """Return the open changes, except a stop and *Disconnect*: the next guest has to serve users."""
+    return [
+        change for change in record.open if change.field != POWER and not change.is_disconnection
+    ]
 
 
 def lacks_changes(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> bool:

@@ -24,6 +24,8 @@ def of(observed: Observed, live: Fields, change: HandChange) -> str:
     key, switch = fields.key_of(name), name.rpartition(".")[2]
     if name == POWER:
         return "A start or a stop is often meant only for a while."
+    if change.is_disconnection:
+        return f"Disconnect on {key} is often meant only for a while."
     if name == POOL:
         return _of_pool(observed, live, change)
     if switch in _SWITCHES and not fields.has_value(live.guest, have, name, "1"):
