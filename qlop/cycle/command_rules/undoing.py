@@ -5,6 +5,7 @@ from qlop.cycle.command_rules.waiting import Request, Waiting
 from qlop.model.messages.command_error import CommandError
 
 _OTHER_WAYS = (
+    "To take back a change of a disk: see `qlop status`.\n"
     "To undo a commit: `git revert`, then push.\n"
     "To end an order, or to be asked again after a refusal: `qlop revoke NAME`.\n"
     "To undo a restore: `qlop restore NAME --undo`."
@@ -28,7 +29,7 @@ def requests_named(state: Waiting, name: str, typed: str) -> list[Request]:
         others = "".join(
             f"This waits, but undoes no change in PVE: {request.summary}.\n" for request in waiting
         )
-        problem = f"Nothing to undo: qlop asks about no change of {typed} in PVE."
+        problem = f"Nothing to undo: {typed} has no change in PVE that qlop can undo."
         raise CommandError(problem, others + _OTHER_WAYS)
     loses_data = any(request.loses_data for request in chosen)
     if loses_data and len(guests) > 1:

@@ -218,7 +218,7 @@ def test_undo_means_only_the_changes_by_hand_of_a_guest_and_around_it():
     assert undoing.requests_named(waiting(loss), "web-2", "web-2") == parsed(loss)
     with pytest.raises(CommandError, match="loses data"):
         undoing.requests_named(waiting(loss), "web", "web")
-    with pytest.raises(CommandError, match="Nothing to undo"):
+    with pytest.raises(CommandError, match="web has no change in PVE that qlop can undo"):
         undoing.requests_named(waiting(ONE), "web", "web")
 
 
