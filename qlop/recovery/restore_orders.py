@@ -229,7 +229,9 @@ def _warnings(seen: CycleResult, want: DesiredGuest, found: Candidate) -> Iterat
     if gone is not None and isinstance(content, Known):
         remains = replicas.find(PlanBuilder(seen.inputs), want, gone.guest, content.value)
         yield from filter(None, [remains.text])
-    if gone is not None and (warning := _without_job(seen.inputs, want, gone.guest.vmid)):
+    if gone is not None and _is_taken(seen.inputs, gone.guest.vmid):
+        yield f"Another guest has VMID {gone.guest.vmid} now, so {want.name} gets a new VMID."
+    elif gone is not None and (warning := _without_job(seen.inputs, want, gone.guest.vmid)):
         yield warning
     if found.failed_test:
         yield f"This backup failed its restore test {found.failed_test}. {_others(seen, want)}"
@@ -238,6 +240,11 @@ def _warnings(seen: CycleResult, want: DesiredGuest, found: Candidate) -> Iterat
             f"The restore test could not verify this backup {found.unverified_test}."
             f" {_others(seen, want)}"
         )
+
+
+def _is_taken(inputs: PlanInput, vmid: VmId) -> bool:
+    """Return whether a VMID has another guest than the remains of qlop's own restore."""
+    return vmid in inputs.observed.guests and vmid not in inputs.history.interrupted_creations
 
 
 def _others(seen: CycleResult, want: DesiredGuest) -> str:
@@ -376,7 +383,7 @@ def undo_restore(head: Head, seen: CycleResult, want: DesiredGuest) -> UndoResto
 def restore_missing(
     head: Head, seen: CycleResult, want: DesiredGuest, volume: str, storage: str
 ) -> Restore:
-    """Return the order that restores a missing guest with its old VMID."""
+    """Return the order that restores a missing guest."""
     return Restore(
         **head,
         service=want.service,

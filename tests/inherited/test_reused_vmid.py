@@ -1,9 +1,12 @@
 """A new guest under the VMID of a deleted one does not hide the deletion."""
 
+import re
+
 import pytest
 
 from pvesim.accidents import colleague
 from pvesim.accidents.colleague import Step
+from tests.inherited.restores import backups_of, running
 from tests.inherited.site import adopted
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]  # Each runs a daemon in virtual time.
@@ -34,3 +37,51 @@ def test_deleted_guest_is_missing_and_the_new_one_can_be_adopted(tmp_path):
 
         assert "service=shop" in site.guest("shop").config["description"]
         assert site.tasks("shop") == []
+
+
+def reuse(site, name, node="pve1"):
+    """Delete a guest, leave it in its backup job, and give its VMID to a new VM with a backup."""
+    vmid = site.guest(name).vmid
+    site.do(f"guest {vmid} delete", wait_s=60)
+    clone = f"--newid {vmid} --name shop --full 1"
+    site.as_root(f"pvesh create /nodes/{node}/qemu/9000/clone {clone}", wait_s=90)
+    site.as_root(f"qm start {vmid}")
+    site.as_root(f"pvesh create /nodes/{node}/vzdump --vmid {vmid} --storage nas", wait_s=300)
+    return site.guest("shop")
+
+
+@pytest.mark.parametrize(
+    ("name", "backup"),
+    [("print", ""), ("erp-app", "backup: {storage: nas, schedule: '02:00', keep: {last: 1}}")],
+    ids=["container-in-a-job", "vm-with-declared-backups"],
+)
+def test_deleted_guest_comes_back_under_a_new_vmid(tmp_path, name, backup):
+    with adopted(tmp_path, name, "debian-12-cloud") as site:
+        if backup:
+            site.add(name, backup)
+            site.in_gui(name, "PUT", "/config", onboot="0")
+            site.wait(60)
+        shop = reuse(site, name)
+        config, saved = dict(shop.config), backups_of(site, shop.vmid)[-1]
+        assert "Delete" not in site.type(f"qlop explain {name}")
+
+        said = site.type(f"qlop restore {name} --yes --wait")
+        if not backup:  # Only root can restore a privileged container.
+            site.as_root(re.search(r"`(pct restore [^`]+)`", said)[1], node="pve2", wait_s=300)
+            chore = re.search(r"`(pvesh set /cluster/backup/[^`]+)`", site.type("qlop status"))
+            site.as_root(chore[1])
+        site.sleep_through(4000 if backup else 400)
+
+        (restored,) = running(site, name)
+        assert restored.vmid == 10000
+        assert restored.config.get("onboot", "0") == ("0" if backup else "1")
+        assert "gets a new VMID" in " ".join(said.split())
+        assert backups_of(site, restored.vmid)
+        assert (shop.is_running, shop.config, site.tasks("shop")) == (True, config, [])
+        assert saved in backups_of(site, shop.vmid)
+        listed = site.cluster.world.jobs["backup-nightly"]["vmid"].split(",")
+        assert (str(shop.vmid) in listed, "10000" in listed) == (True, not backup)
+        assert "10000" not in site.cluster.world.jobs["backup-weekly"]["vmid"]
+        status = " ".join(site.type("qlop status").split())
+        assert "have not followed" not in status
+        assert saved.volid not in status

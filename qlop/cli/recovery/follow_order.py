@@ -151,9 +151,7 @@ def _guest_of(order: Followed) -> str:
 
 
 def _changes_vmid(order: Followed) -> bool:
-    if isinstance(order, Restore):
-        return order.replaces is not None
-    return isinstance(order, UndoRestore | Recreate)
+    return isinstance(order, Restore | UndoRestore | Recreate)
 
 
 def _show_chores(given: OrderOptions, names: Sequence[str]) -> None:

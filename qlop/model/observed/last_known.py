@@ -7,7 +7,7 @@ ran. The journal keeps this data.
 from datetime import datetime
 
 from qlop.model.guest.guest import GuestKind
-from qlop.model.guest.lineage import Lineage
+from qlop.model.guest.lineage import Lineage, Turn
 from qlop.model.ids import NodeName, ReplicaId, StorageId, VmId
 from qlop.model.value_class import value_class
 
@@ -139,6 +139,11 @@ class KnownGuest:
         Then ``node`` is a guess.
         """
         return not self.fingerprint and not self.claims
+
+    @property
+    def lineage(self) -> Lineage:
+        """Return its line. A guest that was never replaced has only its own turn."""
+        return self.line or (Turn(generation=self.generation, vmid=self.vmid),)
 
 
 @value_class

@@ -9,7 +9,7 @@ the usual approvals.
 from collections.abc import Iterable
 
 from qlop.model.desired.state import DesiredGuest, ExistingSource
-from qlop.model.guest.lineage import Lineage, Turn, extended
+from qlop.model.guest.lineage import Lineage, extended
 from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.guest.value_record import record_in
 from qlop.model.history.records import History
@@ -147,7 +147,7 @@ def _line_of_adopted(builder: PlanBuilder, replica: ReplicaId, guest: ObservedGu
         return ()
     if guest.vmid == want.vmid:
         return ()
-    return gone.guest.line or (Turn(generation=gone.guest.generation, vmid=gone.guest.vmid),)
+    return gone.guest.lineage
 
 
 def _last_build(builder: PlanBuilder, replica: ReplicaId, guest: ObservedGuest) -> str:

@@ -322,7 +322,10 @@ def _inherited(builder: PlanBuilder, want: DesiredGuest, vmid: VmId) -> tuple[Ha
     order = builder.orders.restores.get(want.replica)
     if not isinstance(order, Restore):
         return ()
-    old = order.replaces or vmid
+    gone = builder.inputs.history.vanished.get(want.replica)
+    old = order.replaces or (gone.guest.vmid if gone is not None else vmid)
+    if builder.replicas.get(old, want.replica) != want.replica:
+        return ()  # The record is that of the next guest with this VMID.
     record = builder.watched.get(old) or builder.inputs.history.watched.get(old)
     return restored.undecided(want, record)
 

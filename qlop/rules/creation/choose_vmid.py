@@ -8,7 +8,7 @@ from datetime import timedelta
 
 from qlop.model.action.action_id import does
 from qlop.model.action.verb import Verb
-from qlop.model.desired.state import DesiredGuest
+from qlop.model.desired.state import BackupSource, DesiredGuest
 from qlop.model.ids import StorageId, VmId
 from qlop.model.messages.text import sentence
 from qlop.model.observed.state import ObservedGuest
@@ -19,7 +19,6 @@ from qlop.model.reading import Known
 from qlop.model.times.local_time import utc_seconds_text
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
-from qlop.rules.creation import swapped_guest
 from qlop.rules.existence import last_seen
 from qlop.rules.ownership import ownership
 from qlop.rules.removal import waiting_for_deletion
@@ -101,7 +100,7 @@ def _unread_hold_of(builder: PlanBuilder, want: DesiredGuest, vmid: VmId) -> Hel
     if held is None or uses is None or not uses.unread or uses.unread_backups & storages:
         return held
     order = builder.orders.restores.get(want.replica)
-    if isinstance(order, Restore) and swapped_guest.is_ordered(want):
+    if isinstance(order, Restore) and isinstance(want.source, BackupSource):
         command, is_ignored = "restore", bool(order.ignores_unreadable)
     elif want.replica in builder.ownership.owned:
         return held

@@ -142,19 +142,17 @@ def _reported_missing(builder: PlanBuilder, want: DesiredGuest, gone: VanishedGu
     return Held(
         reason=Hold.MISSING,
         message=f"{message} {_backup_text(data, newest)}{dumps} {remains.lstrip()}".rstrip(),
-        remedy=_with_forget(builder, want, guest.vmid, remedy),
+        remedy=_with_forget(builder, want, remedy),
         has_no_backup=newest is None and not choice.unseen,
     )
 
 
-def _with_forget(builder: PlanBuilder, want: DesiredGuest, vmid: VmId, ways_back: str) -> str:
+def _with_forget(builder: PlanBuilder, want: DesiredGuest, ways_back: str) -> str:
     """Add the answer that the guest stays deleted, if qlop would accept it."""
     if why_manifest_stays(builder, want):
         return ways_back
     ask_for_last_backup(builder, want)
     forget = Remedy("If it was deleted on purpose: ", command("qlop", "forget", want.name), ".")
-    if vmid in builder.inputs.observed.guests:  # A restore would cost somebody's new guest.
-        return Remedy(forget, " The next steps are only for a deletion by mistake. ", ways_back)
     return Remedy(ways_back, " ", forget)
 
 
@@ -292,13 +290,12 @@ def _dump_texts(
 def _restore_text(
     observed: Observed, want: DesiredGuest, guest: KnownGuest, newest: ObservedBackup | None
 ) -> str:
+    is_taken = guest.vmid in observed.guests
+    if newest is None and is_taken:
+        return (
+            f"If you have a backup elsewhere, restore it, and run `qlop claim {want.name} VMID`."
+        )
     if newest is None:
         return "If you have a backup elsewhere, restore it under the same VMID."
-    other = observed.guests.get(guest.vmid)
-    if other is not None:
-        return (
-            f"VMID {guest.vmid} is now used by another guest ({other.name or 'unnamed'} on"
-            f" {other.node}). Delete or renumber that guest. Then restore {want.name}: `qlop"
-            f" restore {want.name}`."
-        )
-    return f"To restore it: `qlop restore {want.name}`."
+    where = " under a new VMID" if is_taken else ""
+    return f"To restore it{where}: `qlop restore {want.name}`."

@@ -17,7 +17,7 @@ from qlop.model.value_class import value_class
 from qlop.rules.builder.capacity import storage_on
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.existence.own_backups import OwnBackups
-from qlop.rules.new_vmid.successions import archives_of
+from qlop.rules.new_vmid.successions import archives_of, lost_vmid
 from qlop.rules.ownership import ownership
 from qlop.rules.ownership.marks import mark_of
 
@@ -92,13 +92,14 @@ def _from_backup(
         return None
     since = line[-1].since
     old = ownership.previous(builder.ownership, want.replica)
-    if old is None:
-        return None
     is_recent = builder.inputs.cluster_now < since + EXPECTED_FOR
-    is_swapped = want.has_data and is_restored(mark_of(old).next_build)
+    if old is None:
+        is_from_backup = lost_vmid(builder, want, guest) is not None
+    else:
+        is_from_backup = is_restored(mark_of(old).next_build)
     # The old disks on a repaired node are freed only after this backup, however late it is.
-    has_old_disks = relocation_of(builder.inputs, old.vmid) is not None
-    if has_old_disks or (is_swapped and is_recent):
+    has_old_disks = old is not None and relocation_of(builder.inputs, old.vmid) is not None
+    if has_old_disks or (want.has_data and is_from_backup and is_recent):
         return since, f"generation-{line[-1].generation}"
     return None
 

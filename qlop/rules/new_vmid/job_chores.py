@@ -30,7 +30,7 @@ def find(builder: PlanBuilder, successions: Sequence[Succession]) -> Iterator[Ch
 def _with_list(
     builder: PlanBuilder, job: Job, successions: Sequence[Succession]
 ) -> Iterator[Chore]:
-    behind = [succession for succession in successions if succession.former & job.vmids]
+    behind = [succession for succession in successions if _is_behind(builder, job, succession)]
     if not behind:
         return
     vmids = set(job.vmids)
@@ -49,7 +49,10 @@ def _with_list(
     else:
         return
 
-    reason = _harm(builder, job, job.vmids - vmids)
+    if removed := job.vmids - vmids:
+        reason = _harm(builder, job, removed)
+    else:
+        reason = f"job {job.id} has only the old VMID, which is another guest's now"
     if left_out:
         reason += (
             f" (the command does not add {', '.join(left_out)}, because the job could delete the"
@@ -57,6 +60,20 @@ def _with_list(
         )
     names = tuple(succession.name for succession in behind)
     yield Chore(guests=names, reason=reason, commands=(edit,))
+
+
+def _is_behind(builder: PlanBuilder, job: Job, succession: Succession) -> bool:
+    """Return whether a job lists an old VMID. One that another guest has now stays in the list."""
+    if succession.former & job.vmids:
+        return True
+    want, guest = succession.want, succession.guest
+    if want is None or succession.lost_vmid not in job.vmids:
+        return False
+    # The job may have been made for the other guest, so only a guest without backups joins it.
+    jobs = foreign_jobs.enabled_jobs(builder)
+    if isinstance(jobs, Unknown) or builder.inputs.desired.services[want.service].backup:
+        return False
+    return not any(other.selects(guest.vmid, guest.pool) for other in jobs)
 
 
 def _for_all_guests(

@@ -35,7 +35,8 @@ def findings(builder: PlanBuilder) -> tuple[Finding, ...]:
     problems = of_chores(builder)
     behind = {guest.vmid for problem in problems for guest in problem.guests}
     for succession in successions.find(builder):
-        if succession.former and succession.guest.vmid not in behind:
+        has_moved = bool(succession.former) or succession.lost_vmid is not None
+        if has_moved and succession.guest.vmid not in behind:
             problems += _of_backups(builder, succession)
     return (*problems, *old_archives.findings(builder), *exposed_backups.findings(builder))
 

@@ -8,7 +8,6 @@ from collections.abc import Iterator
 
 from qlop.model.archives import backup_job
 from qlop.model.cluster.cluster_object import is_ours
-from qlop.model.desired.change_policy import POWER
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import GuestKind
 from qlop.model.history import by_hand_text
@@ -19,7 +18,7 @@ from qlop.model.reading import NOT_READ, Known, Unknown
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.by_hand import detection, restored
 from qlop.rules.data.backup_jobs import known_jobs
-from qlop.rules.new_vmid import foreign_jobs
+from qlop.rules.new_vmid import foreign_jobs, successions
 from qlop.rules.new_vmid.chores import JOBS
 from qlop.rules.ownership import ha
 
@@ -42,6 +41,9 @@ class References:
 
     def before(self, *, with_jobs: bool = True) -> tuple[str, ...]:
         """Ask for the facts, and return a text for each reference and each unknown kind."""
+        if successions.is_reused(self._builder, self._want.replica, self._old):
+            text = f"VMID {self._old} is another guest's now, and keeps its jobs and permissions."
+            return (text, *self._ha())
         self._builder.ask(JOBS.joined(Questions(permissions=True, replication=True)))
         texts = (
             *self._by_hand(),
@@ -64,7 +66,7 @@ class References:
                 " and qlop asks again. Its disks and secrets are those of the backup. To keep"
                 f" these changes for good, first run `qlop keep {self._want.name}`."
             )
-        elif changes := [one for one in found.open if one.field != POWER]:
+        elif changes := restored.settings(found):
             yield (
                 f"{by_hand_text.changed(found, changes)}. The next guest gets the values of the"
                 f" manifest. To keep these changes, first run `qlop keep {self._want.name}`."
@@ -160,7 +162,7 @@ class References:
 
     def _of_old_guest(self, text: str) -> str:
         """Return the text of a setting that the chores copy only from a guest that still exists."""
-        if self._old in self._observed.guests:
+        if self._guest is not None:
             return self._for_root(text)
         return f"{text} Set this up again for the next guest in PVE."
 

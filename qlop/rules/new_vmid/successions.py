@@ -32,6 +32,8 @@ class Succession:
     """The earlier guests that still exist, the oldest first."""
     previous: ObservedGuest | None
     """The one of them that was in use last."""
+    lost_vmid: VmId | None = None
+    """Its last VMID, if another guest has that now."""
 
 
 @value_class
@@ -83,6 +85,7 @@ def _managed(builder: PlanBuilder) -> list[Succession]:
             former=frozenset(vmid for vmid in vmids if not is_reused(builder, replica, vmid)),
             olds=olds,
             previous=ownership.previous(builder.ownership, replica),
+            lost_vmid=lost_vmid(builder, want, guest),
         )
     return [successions[replica] for replica in sorted(successions)]
 
@@ -90,6 +93,14 @@ def _managed(builder: PlanBuilder) -> list[Succession]:
 def is_reused(builder: PlanBuilder, replica: ReplicaId, vmid: VmId) -> bool:
     """Return whether a VMID belongs to a guest that is not known as one of this replica."""
     return vmid in builder.inputs.observed.guests and builder.replicas.get(vmid) != replica
+
+
+def lost_vmid(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> VmId | None:
+    """Return the VMID that a guest had before this one, if another guest has it now."""
+    for before in mark_of(guest).line[-2:-1]:
+        if is_reused(builder, want.replica, before.vmid):
+            return before.vmid
+    return None
 
 
 def archives_of(builder: PlanBuilder, vmid: VmId) -> list[Archive]:

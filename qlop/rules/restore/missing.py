@@ -1,4 +1,6 @@
-"""Restore a missing guest from a backup, with its old VMID, because a person ordered it.
+"""Restore a missing guest from a backup, because a person ordered it.
+
+It gets its old VMID. If another guest has that one, it gets a new VMID and continues its lineage.
 
 If a restore is interrupted, PVE keeps an empty VM with the VMID (``create_vm`` in
 PVE/API2/Qemu.pm: "state is NOT cleaned up"). The next attempt overwrites it.
@@ -12,8 +14,9 @@ from qlop.model.action.verb import Verb
 from qlop.model.desired.state import BackupSource, DesiredGuest, ExistingSource, Identity
 from qlop.model.guest.device import is_cloud_init_drive
 from qlop.model.guest.guest import GuestKind
-from qlop.model.ids import NodeName, StorageId
-from qlop.model.observed.last_known import KnownGuest
+from qlop.model.guest.lineage import Lineage, extended
+from qlop.model.ids import NodeName, StorageId, VmId
+from qlop.model.observed.last_known import VanishedGuest
 from qlop.model.observed.state import BackupContent, ObservedGuest
 from qlop.model.observed.task_words import WAIT_FOR_TASK, task_text
 from qlop.model.orders.orders import Restore
@@ -54,7 +57,7 @@ def _plan_guest(builder: PlanBuilder, want: DesiredGuest) -> bool:
     order = builder.orders.restores.get(want.replica)
     if gone is None or not isinstance(order, Restore) or order.missing_since != gone.since:
         return False
-    proposal = _restore(builder, want, order, gone.guest)
+    proposal = _restore(builder, want, order, gone)
     builder.add_actions(want.name, None, want.replica, proposal)
     offer_earlier(builder, want)
     return True
@@ -98,12 +101,17 @@ def after_failure(builder: PlanBuilder, want: DesiredGuest, order: Restore) -> s
 
 
 def _restore(
-    builder: PlanBuilder, want: DesiredGuest, order: Restore, known: KnownGuest
+    builder: PlanBuilder, want: DesiredGuest, order: Restore, gone: VanishedGuest
 ) -> Proposal:
+    known = gone.guest
     content = content_of(builder, order.volume)
     if isinstance(content, Held):
         return Proposal(held=content)
-    held = _vmid_hold(builder, want, known) or _existence_hold(builder, want)
+    leftover = interrupted_creation.find(builder, want.replica)
+    last_vmid = known.vmid
+    if leftover is not None and known.vmid in builder.inputs.observed.guests:
+        last_vmid = leftover.guest.vmid  # An earlier attempt may have taken a new VMID.
+    held = _vmid_hold(builder, want, last_vmid) or _existence_hold(builder, want)
     if held is not None:
         return Proposal(held=held)
     source = BackupSource(
@@ -116,27 +124,52 @@ def _restore(
         if isinstance(want.source, ExistingSource)
         else restored_options.kept_build(want, content),
     )
-    found = builder.ownership.generations.get(want.replica)
-    line = found.lineage if found is not None else ()
+    guest = replace(want, source=source, kind=content.kind)
+    vmid = _vmid(builder, guest, last_vmid)
+    if isinstance(vmid, Held):
+        return Proposal(held=vmid)
+    line = _line(builder, want, gone, vmid)
     request = creation_actions.CreationRequest(
         cluster=builder.inputs.desired.cluster.name,
-        guest=replace(want, source=source, kind=content.kind),
-        vmid=known.vmid,
+        guest=guest,
+        vmid=vmid,
         observed=builder.inputs.observed,
         templates=builder.templates,
         capacity=builder.capacity,
         generation=line[-1].generation if line else known.generation,
         line=line,
         reason=f"{order.by} ordered to restore it",
-        over_remains=known.vmid in builder.inputs.observed.guests,
+        over_remains=vmid in builder.inputs.observed.guests,
         last_node=known.node,
     )
 
     node = _place(builder, request, source, content)
     if isinstance(node, Held):
         return Proposal(held=node)
-    builder.vmids.add(known.vmid)
+    builder.vmids.add(vmid)
     return creation_actions.propose_creation(request, node)
+
+
+def _vmid(builder: PlanBuilder, want: DesiredGuest, last: VmId) -> VmId | Held:
+    """Return the VMID ``last``, or a new one if somebody else's guest has it."""
+    other = builder.inputs.observed.guests.get(last)
+    if other is None or _is_own_remains(builder, other):
+        return last
+    return choose_vmid.choose(builder, replace(want, vmid=None))
+
+
+def _line(builder: PlanBuilder, want: DesiredGuest, gone: VanishedGuest, vmid: VmId) -> Lineage:
+    """Return the lineage for the owner mark. It keeps the backups of the old VMID with the guest."""
+    found = builder.ownership.generations.get(want.replica)
+    if vmid == gone.guest.vmid:
+        return found.lineage if found is not None else ()
+    # The old turn ended with the deletion. Later backups of that VMID are of the other guest.
+    since = gone.since + builder.inputs.cluster_ahead
+    if gone.deletion is not None:
+        since = gone.deletion.at or since
+    if found is not None:
+        return extended(found.lineage, found.next_generation, vmid, since)
+    return extended(gone.guest.lineage, gone.guest.generation + 1, vmid, since)
 
 
 def _place(
@@ -183,19 +216,19 @@ def _place(
     )
 
 
-def _vmid_hold(builder: PlanBuilder, want: DesiredGuest, known: KnownGuest) -> Held | None:
-    """Return the hold of a guest whose VMID is in use, None if it is free."""
-    other = builder.inputs.observed.guests.get(known.vmid)
+def _vmid_hold(builder: PlanBuilder, want: DesiredGuest, vmid: VmId) -> Held | None:
+    """Return the hold while the guest with this VMID is busy, locked or unread."""
+    other = builder.inputs.observed.guests.get(vmid)
     if other is None:
         return None
-    task = builder.tasks.get(known.vmid)
+    task = builder.tasks.get(vmid)
     if task is not None:
         return Held(
             reason=Hold.TASK_RUNNING,
-            message=f"{task.user} is running {task_text(task.verb)} on VMID {known.vmid}.",
+            message=f"{task.user} is running {task_text(task.verb)} on VMID {vmid}.",
             remedy=WAIT_FOR_TASK,
         )
-    creation = builder.inputs.history.interrupted_creations.get(known.vmid)
+    creation = builder.inputs.history.interrupted_creations.get(vmid)
     is_own = creation is not None and creation.verb is Verb.RESTORE
     if (
         is_own
@@ -205,18 +238,16 @@ def _vmid_hold(builder: PlanBuilder, want: DesiredGuest, known: KnownGuest) -> H
         return held
     if is_own and other.lock == "create" and builder.inputs.observed.is_online(other.node):
         return _locked_remains(other)
-    if is_own and interrupted_creation.is_empty_vm(other):
+    if _is_own_remains(builder, other):
         return None
-    builder.reread.add(known.vmid)  # Root may restore it, and write its owner mark last.
-    unread = ownership.unread_at(builder.ownership, known.vmid, f"That guest may be {want.name}.")
-    if unread is not None:
-        return unread
-    return possible_duplicate.why_it_may_exist(builder, want) or Held(
-        reason=Hold.NOT_OURS,
-        message=f"{want.name} can't be restored: its VMID {known.vmid} is used by"
-        f" {choose_vmid.owner_text(builder, other)}.",
-        remedy=f"Delete or renumber guest {known.vmid}. qlop then restores {want.name}.",
-    )
+    builder.reread.add(vmid)  # Root may restore it, and write its owner mark last.
+    return ownership.unread_at(builder.ownership, vmid, f"That guest may be {want.name}.")
+
+
+def _is_own_remains(builder: PlanBuilder, guest: ObservedGuest) -> bool:
+    creation = builder.inputs.history.interrupted_creations.get(guest.vmid)
+    is_own = creation is not None and creation.verb is Verb.RESTORE
+    return is_own and interrupted_creation.is_empty_vm(guest)
 
 
 def _locked_remains(guest: ObservedGuest) -> Held:

@@ -224,10 +224,6 @@ class DataSite(OperatedSite):
             found = found[:1] if "The restore has failed" in held.remedy else []
         if held.remedy.startswith("Undo the change in the manifest."):
             self._edit(is_new_source=not self.manifest.is_new_source)
-        elif stranger := re.search(r"Delete or renumber (?:that guest|guest)", held.remedy):
-            vmid = re.search(r"VMID (\d+) is (?:now )?used", f"{held.message} {stranger.string}")
-            assert vmid is not None
-            await self._do(f"guest {vmid[1]} delete by anna@pve")
         elif left := re.search(
             r"this replacement, destroy it in PVE.*not-ours (\d+)", held.remedy
         ):

@@ -176,15 +176,21 @@ def test_missing_guest_is_held_while_it_is_restored() -> None:
     assert (held.reason, "budi@pve began to restore it" in held.message) == (Hold.MISSING, True)
 
 
-def test_hold_gives_no_restore_command_if_the_vmid_is_reused() -> None:
+def test_hold_offers_a_new_vmid_if_the_vmid_is_reused() -> None:
     other = b.guest(name="shop", config=b.config(hardware_id="uuid:shop"))
     have = b.observed(other, backups={b.WEB_VMID: Known((b.backup(),))}, tasks=(task(),))
 
     held = planning.held(planned(WEB, have, LOST))
 
-    assert held.remedy.startswith("If it was deleted on purpose: `qlop forget web`.")
-    assert "VMID 10000 is now used by another guest (shop on pve1)" in held.remedy
-    assert "Delete or renumber that guest." in held.remedy
+    assert held.remedy.startswith("To restore it under a new VMID: `qlop restore web`.")
+    assert held.remedy.endswith("If it was deleted on purpose: `qlop forget web`.")
+
+
+def test_backup_from_elsewhere_needs_a_claim_if_the_vmid_is_reused() -> None:
+    other = b.guest(name="shop", config=b.config(hardware_id="uuid:shop"))
+    have = b.observed(other, backups={b.WEB_VMID: Known(())}, tasks=(task(),))
+
+    assert "`qlop claim web VMID`" in planning.held(planned(WEB, have, LOST)).remedy
 
 
 @pytest.mark.parametrize("backups", [(b.backup(),), ()], ids=["backup", "no-backup"])

@@ -26,6 +26,8 @@ CONTENT = BackupContent(
     kind=GuestKind.VM, config=b.config(b.mark(), disks=[b.disk("scsi0")], nics=[b.nic()])
 )
 HAVE = replace(b.observed(), backup_contents={VOLUME: Known(CONTENT)})
+SHOP = b.guest(name="shop", config=b.config(hardware_id="uuid:shop"))
+NEW_VMID = b.WEB_VMID + 1
 REMAINS = b.guest(name="", power=Power.STOPPED, config=b.config(hardware_id="", options={}))
 
 
@@ -110,10 +112,35 @@ def test_unreadable_backup_is_not_restored() -> None:
     assert "could not be read: nas is offline" in held.message
 
 
-def test_vmid_of_another_guest_is_not_touched() -> None:
-    other = b.guest(name="shop", config=b.config(hardware_id="uuid:shop"))
+@pytest.mark.parametrize("vmid", [None, b.WEB_VMID], ids=["chosen", "declared"])
+@pytest.mark.parametrize("records", [LOST, FAILED], ids=["first-attempt", "after-a-failure"])
+def test_guest_gets_a_new_vmid_if_another_guest_has_its_own(vmid, records) -> None:
+    desired = b.desired(replace(WEB, vmid=vmid))
 
-    assert planning.answer(planned(with_guest(other), FAILED)) is Hold.NOT_OURS
+    action = restored(planning.plan_of(desired, with_guest(SHOP), records, [order()]))
+
+    mark = parse_mark(action.params["description"])
+    assert (action.vmid, action.over_remains) == (NEW_VMID, False)
+    assert (mark.generation, mark.hardware_id) == (1, CONTENT.config.hardware_id)
+    assert [(turn.vmid, turn.since) for turn in mark.line] == [
+        (b.WEB_VMID, None),
+        (NEW_VMID, b.NOW),
+    ]
+
+
+def test_guest_that_has_only_lost_its_mark_gets_no_twin_under_a_new_vmid() -> None:
+    unmarked = b.guest(config=b.config(hardware_id=b.mark().hardware_id))
+
+    assert planning.answer(planned(with_guest(unmarked))) is Hold.POSSIBLE_DUPLICATE
+
+
+def test_second_attempt_overwrites_its_remains_under_the_new_vmid() -> None:
+    records = [*LOST, replace(INTENDED, vmid=NEW_VMID), *FAILED[-2:]]
+    guests = {b.WEB_VMID: SHOP, NEW_VMID: replace(REMAINS, vmid=NEW_VMID)}
+
+    action = restored(planned(replace(HAVE, guests=guests), records))
+
+    assert (action.vmid, action.over_remains) == (NEW_VMID, True)
 
 
 @pytest.mark.parametrize("records", [FAILED, LOST], ids=["own-remains", "restored-by-root"])
@@ -129,20 +156,18 @@ def test_nobody_is_told_to_delete_an_unread_guest_with_the_vmid(
 
 
 @pytest.mark.parametrize(
-    ("records", "answer"),
+    ("records", "target"),
     [
-        pytest.param(FAILED, ("restore", "start"), id="left-by-qlop"),
-        pytest.param(LOST, Hold.NOT_OURS, id="left-by-somebody-else"),
+        pytest.param(FAILED, (b.WEB_VMID, True), id="left-by-qlop"),
+        pytest.param(LOST, (NEW_VMID, False), id="left-by-somebody-else"),
     ],
 )
 def test_only_the_remains_of_an_own_restore_are_overwritten(
-    records: list[JournalRecord], answer: planning.Answer
+    records: list[JournalRecord], target: tuple[int, bool]
 ) -> None:
-    plan = planned(with_guest(REMAINS), records)
+    action = restored(planned(with_guest(REMAINS), records))
 
-    assert planning.answer(plan) == answer
-    if isinstance(answer, tuple):
-        assert restored(plan).over_remains
+    assert (action.vmid, action.over_remains) == target
 
 
 def test_restored_guest_is_not_replaced_if_its_source_has_changed() -> None:

@@ -101,7 +101,8 @@ def restore(
 ) -> int:
     """Restore a guest from its backup.
 
-    If the guest is missing, qlop restores it with its old VMID, starts it, and manages it again.
+    If the guest is missing, qlop restores it, starts it, and manages it again. It gets its old
+    VMID, or a new one if another guest has that.
 
     If the guest still exists, qlop leaves it unchanged, and restores the backup as a copy on the
     test network. The copy is kept for a day. To replace the guest by its backup, add `--swap`. To

@@ -28,7 +28,8 @@ def is_ordered(inputs: PlanInput, planned: PlannedAction) -> bool:
         return False
     if missing.since != order.missing_since:
         return False  # An order for an earlier loss would bring back old data.
-    return missing.guest.vmid == action.vmid
+    # It gets a new VMID only if another guest has the old one.
+    return missing.guest.vmid == action.vmid or missing.guest.vmid in inputs.observed.guests
 
 
 def is_just_restored(inputs: PlanInput, planned: PlannedAction) -> bool:

@@ -72,6 +72,9 @@ def test_restore_matches_its_order():
         empty_guest=MISSING.but("recreated", steps=[step(CreateGuest)]),
         other_backup=MISSING.but("recreated", last={"volume": "nas:backup/other.zst"}),
         other_vmid=MISSING.but("recreated", last={"vmid": B}),
+        other_vmid_because_its_own_is_taken=MISSING.but(
+            steps=BESIDE.steps, guests=[vm(A, owner=None, name="shop")]
+        ),
         order_for_an_earlier_loss=MISSING.but(
             "recreated", orders=restore(missing_since=EARLIER - SECOND)
         ),
