@@ -61,6 +61,9 @@ def test_deleted_guest_comes_back_under_a_new_vmid(tmp_path, name, backup):
             site.add(name, backup)
             site.in_gui(name, "PUT", "/config", onboot="0")
             site.wait(60)
+        site.as_root(
+            "pvesh create /cluster/backup --id other --schedule 23:00 --vmid 9000 --storage nas"
+        )
         shop = reuse(site, name)
         config, saved = dict(shop.config), backups_of(site, shop.vmid)[-1]
         assert "Delete" not in site.type(f"qlop explain {name}")
@@ -81,7 +84,7 @@ def test_deleted_guest_comes_back_under_a_new_vmid(tmp_path, name, backup):
         assert saved in backups_of(site, shop.vmid)
         listed = site.cluster.world.jobs["backup-nightly"]["vmid"].split(",")
         assert (str(shop.vmid) in listed, "10000" in listed) == (True, not backup)
-        assert "10000" not in site.cluster.world.jobs["backup-weekly"]["vmid"]
+        assert "10000" not in site.cluster.world.jobs["other"]["vmid"]
         status = " ".join(site.type("qlop status").split())
         assert "have not followed" not in status
         assert saved.volid not in status

@@ -290,12 +290,16 @@ def _dump_texts(
 def _restore_text(
     observed: Observed, want: DesiredGuest, guest: KnownGuest, newest: ObservedBackup | None
 ) -> str:
-    is_taken = guest.vmid in observed.guests
-    if newest is None and is_taken:
+    other = observed.guests.get(guest.vmid)
+    if other is None and newest is None:
+        return "If you have a backup elsewhere, restore it under the same VMID."
+    if other is None:
+        return f"To restore it: `qlop restore {want.name}`."
+    if newest is None:
         return (
             f"If you have a backup elsewhere, restore it, and run `qlop claim {want.name} VMID`."
         )
-    if newest is None:
-        return "If you have a backup elsewhere, restore it under the same VMID."
-    where = " under a new VMID" if is_taken else ""
-    return f"To restore it{where}: `qlop restore {want.name}`."
+    return (
+        f"VMID {guest.vmid} is now used by another guest ({other.name or 'unnamed'} on"
+        f" {other.node}). To restore {want.name} under a new VMID: `qlop restore {want.name}`."
+    )

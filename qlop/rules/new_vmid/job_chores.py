@@ -66,13 +66,14 @@ def _is_behind(builder: PlanBuilder, job: Job, succession: Succession) -> bool:
     """Return whether a job lists an old VMID. One that another guest has now stays in the list."""
     if succession.former & job.vmids:
         return True
-    want, guest = succession.want, succession.guest
+    want = succession.want
     if want is None or succession.lost_vmid not in job.vmids:
         return False
     # The job may have been made for the other guest, so only a guest without backups joins it.
     jobs = foreign_jobs.enabled_jobs(builder)
     if isinstance(jobs, Unknown) or builder.inputs.desired.services[want.service].backup:
         return False
+    guest = succession.guest
     return not any(other.selects(guest.vmid, guest.pool) for other in jobs)
 
 

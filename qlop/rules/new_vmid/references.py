@@ -63,7 +63,7 @@ class References:
         if changes := [*restored.undecided(self._want, found)]:
             yield (
                 f"{by_hand_text.changed(found, changes)}. A restored guest keeps these settings,"
-                " and qlop asks again. Its disks and secrets are those of the backup. To keep"
+                " and qlop asks again. Its secrets are those of the backup. To keep"
                 f" these changes for good, first run `qlop keep {self._want.name}`."
             )
         elif changes := restored.settings(found):

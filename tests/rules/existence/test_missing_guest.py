@@ -182,7 +182,8 @@ def test_hold_offers_a_new_vmid_if_the_vmid_is_reused() -> None:
 
     held = planning.held(planned(WEB, have, LOST))
 
-    assert held.remedy.startswith("To restore it under a new VMID: `qlop restore web`.")
+    assert "VMID 10000 is now used by another guest (shop on pve1)" in held.remedy
+    assert "To restore web under a new VMID: `qlop restore web`." in held.remedy
     assert held.remedy.endswith("If it was deleted on purpose: `qlop forget web`.")
 
 

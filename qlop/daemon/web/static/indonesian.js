@@ -410,7 +410,7 @@ export default {
   "Apply these values": "Terapkan nilai ini",
   "The restart does not apply this waiting change:": "Mulai ulang tidak menerapkan perubahan yang menunggu ini:",
   "PVE has the new values already. Any restart applies them. So qlop alerts you instead of healing this guest by a restart.": "Nilai baru sudah tersimpan di PVE. Nilai ini berlaku begitu guest dimulai ulang. Karena itu qlop memberi peringatan, dan tidak memulihkan guest ini dengan mulai ulang.",
-  "qlop restores the guest with its old VMID, and starts it. Data that is newer than the backup is lost.": "qlop memulihkan guest dengan VMID lamanya, lalu menjalankannya. Data yang lebih baru dari cadangan hilang.",
+  "qlop restores the guest, and starts it. Data that is newer than the backup is lost.": "qlop memulihkan guest, lalu menjalankannya. Data yang lebih baru dari cadangan hilang.",
   "Restart": "Mulai ulang",
   "Suspend changes": "Tangguhkan perubahan",
   "Drain": "Kosongkan",

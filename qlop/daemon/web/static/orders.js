@@ -53,7 +53,7 @@ function wordsFor({ kind, target, approval, risk, night = state.site.tonight }) 
       nightText(since, until),
     ],
     refuse: [t("Refuse"), t("qlop does not make this change, and does not ask again for 30 days. Healing and backups continue. Files and software of the guest wait until you undo the change in the manifest.")],
-    restore: [t("Restore"), t("qlop restores the guest with its old VMID, and starts it. Data that is newer than the backup is lost.")],
+    restore: [t("Restore"), t("qlop restores the guest, and starts it. Data that is newer than the backup is lost.")],
     approve: [t("Approve now"), t("qlop makes this change as soon as possible. The approval is valid for one attempt within 24 hours.")],
     restart: [t("Restart"), t("The guest is shut down and started again. Its users are disconnected meanwhile.")],
     suspend: [t("Suspend changes"), t("qlop does not change, start or heal this guest for the chosen time. The guest itself is not paused. Its backups go on while it runs. qlop makes its own once a day at most.")],
