@@ -32,7 +32,7 @@ from qlop.rules.existence import last_seen, own_backups
 from qlop.rules.ownership.catalogue import summary
 from qlop.rules.ownership.marks import config_of, mark_of
 from qlop.rules.ownership.ownership import previous, unread_hold
-from qlop.rules.replacement import replace_guest, unsaved_disks
+from qlop.rules.replacement import replace_guest, returning_disks, unsaved_disks
 from qlop.rules.restore import swap, undo
 
 LISTED_MAX = 10
@@ -307,7 +307,8 @@ def with_disk_choice(
 def new_node_text(seen: CycleResult, want: DesiredGuest, order: Restore) -> str:
     """Return the sentence about a swap that changes the node of a guest, else nothing."""
     assert seen.inputs is not None, "the cluster was read"
-    builder, guest = PlanBuilder(seen.inputs), guest_in_use.existing(seen, want)
+    builder = PlanBuilder(seen.inputs)
+    guest = guest_in_use.existing(seen, want)
     return replace_guest.new_node_text(builder, swap.with_backup(builder, want, order), guest)
 
 
@@ -378,6 +379,13 @@ def undo_restore(head: Head, seen: CycleResult, want: DesiredGuest) -> UndoResto
         hardware_id=config_of(older).hardware_id,
         generation=mark_of(guest).generation,
     )
+
+
+def returning_slots(seen: CycleResult, want: DesiredGuest, older: VmId) -> tuple[str, ...]:
+    """Return the disks that an undo gives back to the guest ``older``."""
+    assert seen.inputs is not None, "the cluster was read"
+    guest = guest_in_use.existing(seen, want)
+    return returning_disks.slots(seen.inputs.observed.guests[older], guest)
 
 
 def restore_missing(

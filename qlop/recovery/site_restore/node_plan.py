@@ -334,10 +334,7 @@ class NodePlan(SitePlan):
             return row
         row = replace(row, unsaved=row.copy.lacks)
         if row.kept:
-            row = row.noting(
-                f"The restored guest takes {', '.join(row.kept)} from the old one, so `--undo` will"
-                " not work."
-            )
+            row = row.noting(f"The restored guest takes {', '.join(row.kept)} from the old one.")
         if given := self.ordered(want):
             row = row.noting(missing.after_failure(self.builder, want, given))
         if self._has_begun(want):

@@ -12,9 +12,11 @@ from qlop.rules.removal.backup_check import is_in_backups
 
 def warning(builder: PlanBuilder, guest: ObservedGuest) -> str:
     """Return the sentence before each advice to remove a guest, empty if nothing would be lost."""
-    have, mark = config_of(guest), mark_of(guest)
+    have = config_of(guest)
+    mark = mark_of(guest)
     replica = (mark.service, mark.index)
-    found, want = builder.ownership.generations.get(replica), builder.wanted.get(replica)
+    found = builder.ownership.generations.get(replica)
+    want = builder.wanted.get(replica)
     if found is not None and not was_used(guest, found.lineage) and want is not None:
         return ""  # It is the copy of a cancelled replacement.
     saved = _saved(builder, guest)
@@ -32,7 +34,8 @@ def warning(builder: PlanBuilder, guest: ObservedGuest) -> str:
 def _saved(builder: PlanBuilder, guest: ObservedGuest) -> set[str]:
     """Return the slots in the last backup of a guest. All of them if qlop can't read it."""
     builder.ask(Questions(archives=True))
-    archives, have = builder.inputs.observed.archives, config_of(guest)
+    archives = builder.inputs.observed.archives
+    have = config_of(guest)
     if archives is None:
         return set(have.disks)
     backups = [

@@ -37,7 +37,7 @@ def obstacle(builder: PlanBuilder, guest: ObservedGuest, slot: str) -> Obstacle 
     if snapshot := have.options.get("parent"):
         return Obstacle(
             f"guest {guest.vmid} has snapshots (the last one is {snapshot})",
-            "Delete its snapshots, and remove snapshots.keep from the manifest until then.",
+            "Delete these snapshots, and remove snapshots.keep from the manifest until then.",
         )
     if slot in have.pending:
         # The pending value would stay with the old guest, and name a volume that it no longer has.
@@ -64,7 +64,8 @@ def protected(guest: ObservedGuest) -> Obstacle:
     """Return the obstacle of a guest with the protection flag."""
     return Obstacle(
         f"guest {guest.vmid} has the option Protection",
-        "Turn it off: write protection: false in the manifest, or use Options > Protection in PVE.",
+        "Write protection: false in the manifest. For a guest that is not in use, turn off"
+        " Options > Protection in PVE.",
     )
 
 

@@ -30,7 +30,8 @@ def slots(owner: ObservedGuest, holder: ObservedGuest) -> tuple[str, ...]:
 
 def plan_return(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> Proposal | None:
     """Return the moves that make the guest in use whole again, None if none is due."""
-    found, mark = generations(builder.ownership, want.replica, guest), mark_of(guest)
+    found = generations(builder.ownership, want.replica, guest)
+    mark = mark_of(guest)
     is_back = mark.generation != found.lineage[-1].generation
     if not is_back and source_name(want.source) == mark.next_build:
         return None  # The swap goes on.

@@ -20,7 +20,8 @@ Unsaved = Mapping[str, Obstacle | None]
 
 def find(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, volume: str) -> Unsaved:
     """Return the data disks of a guest that are not in the backup ``volume``."""
-    have, successor = config_of(guest), builder.ownership.successors.get(want.replica)
+    have = config_of(guest)
+    successor = builder.ownership.successors.get(want.replica)
     moved = returning_disks.slots(guest, successor) if successor is not None else ()
     unsaved: dict[str, Obstacle | None] = {}
     for slot in DiskData(builder, want).unsaved(guest, volume):
@@ -37,7 +38,8 @@ def find(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, volume:
 
 def question(name: str, unsaved: Unsaved, order: Restore) -> Held | None:
     """Return the question if the order has no answer that works for each disk, else None."""
-    kept, emptied = order.kept or (), order.emptied or ()
+    kept = order.kept or ()
+    emptied = order.emptied or ()
     movable = [slot for slot, obstacle in unsaved.items() if obstacle is None]
     if unsaved.keys() <= {*emptied, *set(kept).intersection(movable)}:
         return None
@@ -49,7 +51,7 @@ def question(name: str, unsaved: Unsaved, order: Restore) -> Held | None:
             remedies.append(obstacle.remedy)
     options = _options(name, unsaved, movable)
     if first := " ".join(dict.fromkeys(filter(None, remedies))):
-        options += f" Or make the move possible first: {first}"
+        options += f" You can also make the move possible first. {first}"
     return Held(reason=Hold.REPLACEMENT, message=" ".join(sentences), remedy=options)
 
 
@@ -57,7 +59,8 @@ def _options(name: str, unsaved: Unsaved, movable: list[str]) -> str:
     empty = f"To start without the data of {', '.join(unsaved)}, add `--from-backup {name}`."
     if not movable:
         return empty
-    move, flags = f"To move {', '.join(movable)} to the restored guest", f"--keep-disks {name}"
+    move = f"To move {', '.join(movable)} to the restored guest"
+    flags = f"--keep-disks {name}"
     if others := [slot for slot in unsaved if slot not in movable]:
         move += f", and start without the data of {', '.join(others)}"
         flags += f" --from-backup {name}"

@@ -316,7 +316,12 @@ class DataSite(OperatedSite):
         assert promised in {"", *self.data.backups[volume].data}, f"{volume} lacks {promised}"
         self._accept(" ".join(chosen.warnings), "not in this backup")
         give = restore_orders.restore_missing if is_missing else restore_orders.replace_by_backup
-        self._order(give(self._head(), seen, want, volume, ""))
+        order = give(self._head(), seen, want, volume, "")
+        if not is_missing:
+            order, _ = restore_orders.with_disk_choice(
+                seen, want, order, moves=False, empties=True
+            )
+        self._order(order)
 
     def _edit(self, **changes: object) -> None:
         self.manifest = replace(self.manifest, **changes)  # type: ignore[arg-type]

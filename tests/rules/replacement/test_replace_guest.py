@@ -15,6 +15,7 @@ from qlop.model.desired.state import (
     DesiredGuest,
     ExistingSource,
     IsoSource,
+    Placement,
 )
 from qlop.model.guest.guest import Disk, GuestKind, OptionValue, Power
 from qlop.model.guest.impact import Impact
@@ -452,3 +453,20 @@ def test_new_guest_starts_with_its_node_if_the_old_one_did(
 
     writes = [action for action in planning.actions(plan) if isinstance(action, ConfigureGuest)]
     assert [(write.vmid, write.set.get("onboot")) for write in writes] == [(SUCCESSOR, written)]
+
+
+@pytest.mark.parametrize("order", list(ReplacementOrder))
+def test_successor_stays_on_the_node_of_the_old_guest(order: ReplacementOrder) -> None:
+    plan = planned(want(DO, disks=(SYSTEM,)), replace(old(SCSI0), node=b.PVE2), order=order)
+
+    assert planning.actions(plan)[-1].node == b.PVE2
+    assert "can't stay" not in plan.on_guests[0].reason
+
+
+def test_question_names_the_node_of_a_successor_that_cannot_stay() -> None:
+    elsewhere = Placement(allowed=frozenset({b.PVE2}))
+
+    plan = planned(want(disks=(SYSTEM,), placement=elsewhere), old(SCSI0))
+
+    asked = next(one for one in plan.awaiting_approval if "requires a new guest" in one.reason)
+    assert "The new guest can't stay on pve1, and is created on pve2" in asked.reason

@@ -31,7 +31,6 @@ from qlop.model.times.local_time import utc_text
 from qlop.model.value_class import value_class
 from qlop.recovery import guest_in_use, restore_orders
 from qlop.recovery.restore_orders import Ignored
-from qlop.rules.replacement import returning_disks
 
 ORDERED_FOR = timedelta(days=1)
 """If the restore fails for that long (no space, no node), it needs a new order."""
@@ -143,7 +142,7 @@ def restore(
     guest = GuestName(state.one_guest(name))
     for typed in (*(flags.keep_disks or ()), *(flags.from_backup or ())):
         if state.one_guest(typed) != guest:
-            raise typer.BadParameter(f"--keep-disks and --from-backup must name {guest}")
+            raise CommandError(f"--keep-disks and --from-backup must name {guest}.")
     if swap or undo:
         running_copy.warn(state, [guest])
     if undo:
@@ -354,9 +353,7 @@ def _loss_text(name: str, backup: ObservedBackup, order: Restore) -> str:
     age = age_text(datetime.now(UTC) - backup.taken_at)
     disks = ""
     if order.kept:
-        disks += (
-            f" Only {', '.join(order.kept)} moves to the restored guest, with its present data."
-        )
+        disks += f" Only the present data of {', '.join(order.kept)} moves to the restored guest."
     if order.emptied:
         disks += f" The restored guest gets NO data of {', '.join(order.emptied)}."
     return (
@@ -367,10 +364,10 @@ def _loss_text(name: str, backup: ObservedBackup, order: Restore) -> str:
 
 
 def _undo_text(cycle: CycleResult, want: DesiredGuest, previous: VmId) -> str:
-    assert cycle.inputs is not None, "the cluster was read"
     guest = guest_in_use.existing(cycle, want)
-    slots = ", ".join(returning_disks.slots(cycle.inputs.observed.guests[previous], guest))
-    disks = f" Only {slots} returns to guest {previous}, with its present data." if slots else ""
+    disks = ""
+    if slots := restore_orders.returning_slots(cycle, want, previous):
+        disks = f" Only the present data of {', '.join(slots)} returns to guest {previous}."
     return (
         f"{want.name} will lose all data that was written since guest {guest.vmid} is in use.{disks}"
         f" Guest {guest.vmid} is stopped and kept for 7 days at least."
