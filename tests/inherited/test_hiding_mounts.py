@@ -163,7 +163,7 @@ def test_swap_keeps_the_warning_of_a_mount_point_in_no_backup(tmp_path):
         assert site.told(unsaved)
         site.type("qlop backup wiki --wait")
 
-        site.type("qlop restore wiki --swap --yes --wait")
+        site.type("qlop restore wiki --swap --from-backup wiki --yes --wait")
         site.sleep_through(900)
 
         (new,) = running(site, "wiki")
