@@ -80,9 +80,8 @@ def test_twins_are_resolved_only_when_one_stays_off(tmp_path, event):
         assert [line for line in probe(site) if TWINS in line]
 
         if event == "crash":
-            site.do("guest 104 crash")
-            while not site.guest("erp-app").is_running:
-                site.sleep_through(2)
+            site.do("guest 104 crash", wait_s=20)
+            site.do("guest 104 start")  # qlop starts no guest beside its twin.
         site.do("guest 104 hang")  # As in a slow boot, the guest reports no address.
         if event == "crash":
             site.sleep_through(200)
