@@ -52,7 +52,7 @@ def test_proofs_of_safety_claims_exist() -> None:
 
     assert rows
     for row in rows:
-        for path in re.findall(r"`(tests/[^`]+)`", row):
+        for path in re.findall(r"`(tests/[^`:]+)[`:]", row):
             assert (ROOT / path).exists(), path
         for names in re.findall(r"stor(?:y|ies) ((?:`[a-z-]+`(?:, )?)+)", row):
             for name in re.findall(r"`([a-z-]+)`", names):
