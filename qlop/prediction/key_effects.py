@@ -2,14 +2,17 @@
 
 import re
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 from datetime import timedelta
 
 from qlop.cycle.controller import features
 from qlop.model.archives.retention import Retention
 from qlop.model.desired.site_policy import PRUNE_FATES
-from qlop.model.desired.state import DesiredService
+from qlop.model.desired.state import DesiredService, Snapshots
 from qlop.model.ids import ServiceName
 from qlop.model.messages.text import names_text
+from qlop.model.outcomes.changed_key import SNAPSHOTS, ChangedKey
+from qlop.model.outcomes.key_outcome import TakesEffect
 from qlop.model.plan.key_change import FILE, SERVICE, KeyChange
 from qlop.model.plan.plan import PlanInput
 from qlop.model.times.local_time import utc_text
@@ -25,6 +28,16 @@ def effect_of(change: KeyChange, inputs: PlanInput) -> str:
         return " ".join(_sentences(change, inputs))
     except Exception:  # noqa: BLE001 - the plan and both values are still right
         return NOT_DESCRIBED
+
+
+def in_effect(inputs: PlanInput, changes: Iterable[ChangedKey]) -> PlanInput:
+    """Return the inputs without the snapshot schedules that can't run, so that none is promised."""
+    guests = dict(inputs.desired.guests)
+    for change in changes:
+        if change.key == SNAPSHOTS and change.reach is TakesEffect.NO_EFFECT:
+            for name in change.guests:
+                guests[name] = replace(guests[name], snapshots=Snapshots())
+    return replace(inputs, desired=replace(inputs.desired, guests=guests))
 
 
 def _sentences(change: KeyChange, inputs: PlanInput) -> Iterator[str]:

@@ -3,19 +3,24 @@
 Only a plan shows these warnings. They change no exit code, and send no message.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 from qlop.model.action.action import Creation
+from qlop.model.addresses import guest_addresses, planned_cards
 from qlop.model.desired.site_policy import Prune
 from qlop.model.desired.state import Desired, DesiredGuest
-from qlop.model.ids import ServiceName
+from qlop.model.ids import GuestName, ServiceName
 from qlop.model.messages.finding import Finding
-from qlop.model.plan.plan import Plan, PlanInput, Planned
-from qlop.model.plan.warning_codes import NOT_INHERITED, PRUNES_SERVICE
+from qlop.model.messages.text import names_text
+from qlop.model.observed.last_known import AddressClaim
+from qlop.model.plan.plan import Plan, PlanInput, Planned, PlannedAction
+from qlop.model.plan.warning_codes import INHERITED_ADDRESS, NOT_INHERITED, PRUNES_SERVICE
 from qlop.model.reading import Known
 from qlop.model.status.needs import Need, need_of
 from qlop.model.verdict import held_in
 from qlop.rules.config import allowed_changes, config_diff
+from qlop.rules.gates.guest_copies import writes_in
+from qlop.rules.placement import find_template
 
 _FATES = {Prune.STOP: "shuts down", Prune.DESTROY: "shuts down and later destroys"}
 
@@ -26,6 +31,7 @@ def findings(inputs: PlanInput, plan: Plan, later: Sequence[Planned]) -> Iterato
     steps: dict[str, list[Planned]] = {}
     for step in (*plan.actions, *later, *plan.awaiting_approval):
         steps.setdefault(step.action.subject, []).append(step)
+    yield from _of_inherited_addresses(inputs, plan, steps)
     for name, service in sorted(inputs.desired.services.items()):
         if not service.not_inherited:
             continue
@@ -50,6 +56,47 @@ def of_pruning(desired: Desired) -> Iterator[Finding]:
                 hint="Remove this line when the guests that it was written for are gone. If it is"
                 " for a lower number of replicas, move it from services to surplusReplicas.",
             )
+
+
+def _of_inherited_addresses(
+    inputs: PlanInput, plan: Plan, steps: Mapping[str, Sequence[Planned]]
+) -> Iterator[Finding]:
+    """Yield each fixed address that a clone gets from its template, and would not have alone."""
+    clones: dict[AddressClaim, list[GuestName]] = {}
+    for name, want in sorted(inputs.desired.guests.items()):
+        for claim in _inherited_addresses(inputs, want, steps.get(name, ())):
+            clones.setdefault(claim, []).append(name)
+    for claim, names in sorted(clones.items()):
+        replaced = {plan.verdicts[name].vmid for name in names}
+        users: list[str] = []
+        for vmid, guest in sorted(inputs.observed.guests.items()):
+            is_other = not guest.template and vmid not in replaced
+            if is_other and claim in guest_addresses.observed_addresses(guest):
+                users.append(f"{guest.name} ({vmid})")
+        users += names
+        if len(users) > 1:
+            yield Finding.warning(
+                INHERITED_ADDRESS,
+                f"{names_text(users[:-1])} and {users[-1]} would have the same address {claim[0]}, because"
+                " a clone inherits it from its template",
+                hint="qlop starts only one of them. Write an address for each guest in networks,"
+                " or address: dhcp.",
+            )
+
+
+def _inherited_addresses(
+    inputs: PlanInput, want: DesiredGuest, steps: Sequence[Planned]
+) -> frozenset[AddressClaim]:
+    chain = tuple(step for step in steps if isinstance(step, PlannedAction))
+    planned = find_template.in_steps(chain, inputs.observed)
+    if planned is None:
+        return frozenset()
+    clone, have = planned
+    written = writes_in(chain, clone.vmid)
+    if want.networks_declared:
+        written |= dict.fromkeys(have.nics.keys() - {nic.slot for nic in want.nics}, "")
+    cards = planned_cards.after_writes(want, have, written, has_new_macs=True)
+    return planned_cards.claims(cards).difference(guest_addresses.desired_addresses(want))
 
 
 def _of_card(service: ServiceName, slot: str, dropped: str) -> Finding:

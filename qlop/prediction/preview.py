@@ -39,6 +39,7 @@ from qlop.prediction import (
     changed_keys,
     clone_wait,
     foresight,
+    key_effects,
     manifest_warnings,
     standing_warnings,
 )
@@ -248,7 +249,7 @@ def with_future(
         preview = replace(
             preview,
             standing=standing_warnings.find(preview, inputs, earlier, seen),
-            changed_keys=changed_keys.find(earlier, inputs, plan),
+            changed_keys=changed_keys.find(earlier, key_effects.in_effect(inputs, changes), plan),
         )
     return replace(
         preview,

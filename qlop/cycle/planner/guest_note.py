@@ -18,7 +18,7 @@ from qlop.rules.config import (
 )
 from qlop.rules.creation import first_boot
 from qlop.rules.data.snapshot_support import pausing_disk
-from qlop.rules.outcomes import inside
+from qlop.rules.outcomes import disks, inside
 from qlop.rules.ownership.marks import config_of
 from qlop.rules.placement import find_template
 from qlop.rules.reverts import kept_values
@@ -41,6 +41,7 @@ def note(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: G
     notes.append(first_boot.note(guest))
     notes.append(cloud_init_drive.note(want, have))
     notes.append(inside.note(want, have))
+    notes.append(disks.note(want, have, builder.templates))
     notes.append(password.note(want, have))
     declared = builder.wanted.get(want.replica, want)
     notes += kept_values.notes(declared, guest, have)

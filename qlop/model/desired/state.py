@@ -78,7 +78,7 @@ class CloneSource:
     """A clone of a template, which is given by VMID or by name.
 
     Several templates can have the same name. qlop prefers one on the chosen node, and otherwise
-    takes one whose disks this node can reach.
+    takes one whose disks this node can reach. A tie holds the creation.
     """
 
     template: VmId | str

@@ -16,6 +16,7 @@ from qlop.model.guest.node_device import owner_of
 from qlop.model.guest.option import base_of, parse_properties, rule_for
 from qlop.model.guest.option_rule import Form, OptionRule, Shown
 from qlop.model.guest.option_table import DISK_BASES, options_where
+from qlop.model.guest.owner_mark import OWN_TAG
 from qlop.model.messages.text import short, short_pair
 from qlop.model.secrets.masking import Masker
 from qlop.model.secrets.secret import PASSWORD_OPTION
@@ -164,10 +165,9 @@ def _scalar(kind: GuestKind, field: str, old: str, new: str) -> Wording:
     before, after = (value_text(kind, field, raw or default) for raw in (old, new))
     if field == "tags":
         # Manifests don't have qlop's own tag. It is shown if nothing else changes.
-        for form in (manifest_keys.TAGS, LIST):
-            before, after = (_plain(form.read(raw)) for raw in (old, new))
-            if before != after:
-                break
+        differing = {*old.split(";")} ^ {*new.split(";")}
+        form = manifest_keys.TAGS if differing - {"", OWN_TAG} else LIST
+        before, after = (_plain(form.read(raw)) for raw in (old, new))
     if before == after:  # PVE's default is written or removed.
         before, after = (value_text(kind, field, raw) for raw in (old, new))
     return Wording(key_text(kind, field), before, after)

@@ -12,6 +12,7 @@ PATH, FILE_SYSTEM = "path", "filesystem"
 """The keys of a disk that qlop mounts in a VM."""
 VM_SSH_KEYS = "cloudInit.sshKeys"
 FILES = "files"
+SNAPSHOTS = "snapshots"
 
 
 @value_class

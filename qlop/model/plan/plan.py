@@ -250,8 +250,8 @@ class ProposedAction:
     """The guest has ignored a shutdown, and no approval of a change includes its forced stop."""
     shown: tuple[Change, ...] = field(default=(), repr=False)
     """Changes that are only shown, such as the pending values of a reboot. No rule or digest has them."""
-    networks: tuple[str, ...] = ()
-    """For people: the networks of the guest that the action creates."""
+    devices: tuple[str, ...] = ()
+    """For people: the inherited disks and the networks of the guest that the action creates."""
 
 
 @value_class

@@ -61,7 +61,7 @@ def approval_details(planned: Planned, *, indent: str) -> list[Line]:
         lines.append(line(f"{indent}in effect then: {', '.join(applied)}"))
     if not isinstance(planned.action, MarkForReplacement):  # Its reason has all changes.
         lines += change_lines(change_text.of_step(planned), indent=indent)
-    return lines + network_lines(planned, indent) + hint_lines(planned.hints, indent)
+    return lines + device_lines(planned, indent) + hint_lines(planned.hints, indent)
 
 
 def other_applied(planned: Planned) -> list[str]:
@@ -77,14 +77,14 @@ def other_applied(planned: Planned) -> list[str]:
     ]
 
 
-def networks_of(planned: Planned) -> tuple[str, ...]:
-    """Return a text for each network of the guest that an action creates."""
-    return planned.networks if isinstance(planned, PlannedAction) else ()
+def devices_of(planned: Planned) -> tuple[str, ...]:
+    """Return a text for each listed device of the guest that an action creates."""
+    return planned.devices if isinstance(planned, PlannedAction) else ()
 
 
-def network_lines(planned: Planned, indent: str) -> list[Line]:
-    """Return a line for each of these networks."""
-    return [line(indent, text) for text in networks_of(planned)]
+def device_lines(planned: Planned, indent: str) -> list[Line]:
+    """Return a line for each of these devices."""
+    return [line(indent, text) for text in devices_of(planned)]
 
 
 def hint_lines(hints: Iterable[str], indent: str) -> list[Line]:

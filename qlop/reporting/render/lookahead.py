@@ -11,7 +11,7 @@ from qlop.model.plan import change_text
 from qlop.model.plan.plan import Plan, Planned
 from qlop.model.text.line import Line, Span, Tone, line
 from qlop.reporting.descriptions.action import action_text
-from qlop.reporting.descriptions.request import change_lines, impact_span, network_lines
+from qlop.reporting.descriptions.request import change_lines, device_lines, impact_span
 
 _IDENTITY_FIELDS = frozenset({"smbios1", "owner mark"})
 """qlop writes these to every new guest. So they are not listed as changes."""
@@ -37,7 +37,7 @@ def lookahead_lines(plan: Plan, later: Sequence[Planned], *, whole: bool) -> lis
             continue
         lines.append(line("    ", action_text(planned.action), impact_span(planned)))
         lines += change_lines(change_text.of_step(planned), indent="       ")
-        lines += network_lines(planned, "       ")
+        lines += device_lines(planned, "       ")
     if not whole:
         more = "and more actions after these, which can't be predicted yet: run `qlop plan` again later"
         lines.append(line("    ", Span(more, Tone.WARN)))

@@ -62,11 +62,11 @@ from qlop.reporting.descriptions.request import (
     approval_details,
     asked_about,
     change_lines,
+    device_lines,
     held_by,
     hint_lines,
     impact_span,
     needs_own_answer,
-    network_lines,
     undoes_change_by_hand,
 )
 from qlop.reporting.render import subject_tally
@@ -396,7 +396,7 @@ def action_lines(planned: Planned, head: Span | str, indent: str) -> list[Line]:
         line(head, action_text(planned.action), impact_span(planned)),
         *([line(indent, reason)] if planned.reason else []),
         *change_lines(change_text.of_step(planned), indent=indent),
-        *network_lines(planned, indent),
+        *device_lines(planned, indent),
         *hint_lines(planned.hints, indent),
     ]
 

@@ -17,7 +17,7 @@ from qlop.model.orders.orders import approval_id
 from qlop.model.plan.needed_privilege import MISSING_PRIVILEGE
 from qlop.model.plan.plan import Plan, Planned
 from qlop.model.plan.preview import Comparison, Preview, refuses
-from qlop.model.plan.warning_codes import NOT_INHERITED, PRUNES_SERVICE
+from qlop.model.plan.warning_codes import INHERITED_ADDRESS, NOT_INHERITED, PRUNES_SERVICE
 from qlop.model.status.needs import Need, need_of
 from qlop.model.subject import Subject, SubjectKind
 from qlop.model.text.duration import duration_text
@@ -27,7 +27,7 @@ from qlop.model.times.local_time import with_local_times
 from qlop.model.units import counted
 from qlop.model.verdict import Hold, SubjectVerdict, held_in
 from qlop.reporting.descriptions.action import planned_text
-from qlop.reporting.descriptions.request import IMPACT_WORDS, answered_alone, networks_of
+from qlop.reporting.descriptions.request import IMPACT_WORDS, answered_alone, devices_of
 from qlop.reporting.render.changed_keys import key_markdown
 from qlop.reporting.render.finding import once_each
 from qlop.reporting.render.lookahead import new_actions
@@ -69,7 +69,7 @@ def _markdown(preview: Preview) -> str:
     for one in preview.findings:
         if one.code == BEHIND:
             lines += [f"**Old branch:** {escaped(f'{one.text} {one.hint}')}", ""]
-        elif one.code in {NOT_INHERITED, PRUNES_SERVICE}:
+        elif one.code in {INHERITED_ADDRESS, NOT_INHERITED, PRUNES_SERVICE}:
             lines += [f"**Warning:** {escaped(f'{one.text}. {one.hint}')}", ""]
         elif one.code == MISSING_PRIVILEGE:
             lines += [f"**Missing privilege:** {escaped(one.text)}", ""]
@@ -214,7 +214,7 @@ def _table(planned: list[Planned], preview: Preview) -> list[str]:
             approve = f" (after `qlop approve {approval_id(approval_key(step.action))}`)"
         steps.setdefault(subject, []).append(step)
         changes.setdefault(subject, []).append((planned_text(step), approve))
-        changes[subject] += [(text, "") for text in networks_of(step)]
+        changes[subject] += [(text, "") for text in devices_of(step)]
     worst = dict.fromkeys(changes, Impact.NONE) | _worst(planned)
 
     def downtime(subject: SubjectId) -> list[str]:

@@ -129,7 +129,7 @@ def in_sequence(
                 leaves_disk=step.leaves_disk,
                 needs_force=step.needs_force,
                 shown=step.shown,
-                networks=step.networks,
+                devices=step.devices,
             )
         )
     return tuple(chain)

@@ -10,6 +10,7 @@ from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.owner_mark import mark_text
 from qlop.model.observed.state import GuestConfig, ObservedGuest, ObservedSnapshot
+from qlop.model.outcomes.changed_key import SNAPSHOTS
 from qlop.model.plan.edit_around import WayToKeep
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.reading import Known
@@ -45,7 +46,7 @@ def plan_snapshots(
         if name in existing and existing[name].stage:
             return Proposal(held=_incomplete_hold(guest, existing[name]))
     missing = [name for name in declared.keep if name not in existing]
-    if missing and (held := _impossible_hold(builder, guest, have, missing[0])) is not None:
+    if missing and (held := _impossible_hold(builder, want, guest, have, missing[0])):
         return Proposal(held=held)
     memory = declared.memory and guest.kind is GuestKind.VM and guest.power is Power.RUNNING
     creations = {
@@ -172,13 +173,21 @@ def deletion_step(
 
 
 def _impossible_hold(
-    builder: PlanBuilder, guest: ObservedGuest, have: GuestConfig, name: str
+    builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig, name: str
 ) -> Held | None:
-    """Return the hold of a guest whose volumes can't have a snapshot, else None."""
+    """Return the hold of a guest whose volumes or devices allow no such snapshot, else None."""
     unlimited = replace(guest, snapshots=Known(()))  # The manifest may name any number.
     why = snapshot_support.refusal(
         unlimited, have, builder.inputs.observed, builder.capacity, memory=False
     )
+    if want.snapshots.memory:
+        if cause := snapshot_support.memory_refusal(guest, have, builder.capacity):
+            return Held(
+                reason=Hold.UNSUPPORTED_CHANGE,
+                message=f"Snapshot {name} can't be taken: {cause}.",
+                remedy="Write snapshots.memory: false in the manifest.",
+                setting=SNAPSHOTS,
+            )
     if not why:
         return None
     return Held(

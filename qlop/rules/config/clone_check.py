@@ -72,7 +72,7 @@ def why_no_match(
         reason=Hold.UNSUPPORTED_CHANGE,
         message=f"Not created: a clone of template {template.name} could not match the"
         f" manifest. {' '.join(held.message for held in holds)}",
-        remedy=" ".join(held.remedy for held in holds),
+        remedy=" ".join(dict.fromkeys(held.remedy for held in holds)),
     )
 
 
@@ -223,17 +223,13 @@ def _empty_boot_disk(want: DesiredGuest, have: GuestConfig) -> Iterator[Held]:
     new = {
         disk.slot for disk in want.disks if not (disk.persistent or disk.volume)
     } - have.disks.keys()
-    filled = sorted(
-        slot
-        for slot, disk in have.disks.items()
-        if not disk.is_cdrom and not slot.startswith(("efidisk", "tpmstate"))
-    )
+    filled = drives.data_disks(have)
     if order and filled and new.issuperset(order):
         yield Held(
             reason=Hold.UNSUPPORTED_CHANGE,
             message=f"bootOrder has only new, empty disks: {', '.join(order)}. The template has"
-            f" its data on {', '.join(filled)}.",
-            remedy=f"Write {filled[0]} in disks and in bootOrder.",
+            f" its data on {drives.sizes_text(filled)}.",
+            remedy=f"Write {filled[0].slot} in disks and in bootOrder.",
         )
 
 

@@ -210,7 +210,7 @@ def _compare_disk(
     if (held := drives.mismatch(want, disk, have, is_template=diff.is_template)) is not None:
         diff.holds.append(held)
     elif current is None:
-        _add_disk(diff, want.kind, disk, have)
+        _add_disk(diff, want, disk, have)
     elif disk.is_cd_drive:
         if disk.volume not in {ANY_MEDIUM, current.volume}:
             impact = Impact.HOT if diff.is_running else Impact.NONE
@@ -239,7 +239,8 @@ def _without_new_defaults(
     }
 
 
-def _add_disk(diff: ConfigDiff, kind: GuestKind, disk: DesiredDisk, have: GuestConfig) -> None:
+def _add_disk(diff: ConfigDiff, want: DesiredGuest, disk: DesiredDisk, have: GuestConfig) -> None:
+    kind = want.kind
     slot = disk.slot
     if have.unused and disk.volume is None:
         volumes = ", ".join(sorted(have.unused.values()))
@@ -255,12 +256,7 @@ def _add_disk(diff: ConfigDiff, kind: GuestKind, disk: DesiredDisk, have: GuestC
             " data, remove the volume, and qlop creates the disk. Another slot is held too.",
         )
     elif disk.missing_key:
-        diff.hold(
-            slot,
-            Hold.UNSUPPORTED_CHANGE,
-            f"{slot} would be a new disk, and its entry in the manifest has no {disk.missing_key}.",
-            f"Add the key {disk.missing_key} to the entry of {slot}.",
-        )
+        diff.holds.append(drives.missing_key_hold(want, disk, have, is_template=diff.is_template))
     else:
         properties = dict(mount_backups.as_created(disk).properties)
         if disk.format is not None:

@@ -17,6 +17,7 @@ from qlop.model.guest.option import (
 from qlop.model.messages.remedy import Command, command
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.reading import Known
+from qlop.model.units import format_size
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.volume_chains import starts_old
 from qlop.rules.config import unmount_steps
@@ -91,6 +92,44 @@ def image_disk(want: DesiredGuest) -> DesiredDisk | None:
         (disk for disk in disks if disk.volume is None and not disk.slot.startswith(_FIRMWARE)),
         None,
     )
+
+
+def data_disks(have: GuestConfig) -> list[Disk]:
+    """Return the disks of a guest, without its CD drives and the volumes of its firmware."""
+    disks = (disk for _, disk in sorted(have.disks.items()) if not disk.is_cdrom)
+    return [disk for disk in disks if not disk.slot.startswith(_FIRMWARE)]
+
+
+def unnamed_disks(want: DesiredGuest, have: GuestConfig) -> list[Disk]:
+    """Return the disks that an entry could mean with another slot. No entry has their own."""
+    named = {"rootfs", *(disk.slot for disk in want.disks)}
+    return [disk for disk in data_disks(have) if disk.slot not in named]
+
+
+def sizes_text(disks: Iterable[Disk]) -> str:
+    """Return disks for people: ``virtio0 (3GiB), virtio1 (10GiB)``."""
+    return ", ".join(
+        f"{disk.slot} ({format_size(disk.size_bytes)})" if disk.size_bytes else disk.slot
+        for disk in disks
+    )
+
+
+def missing_key_hold(
+    want: DesiredGuest, disk: DesiredDisk, have: GuestConfig, *, is_template: bool
+) -> Held:
+    """Return the hold of an entry that lacks a key for a new disk. It may mean a present one."""
+    slot = disk.slot
+    key = disk.missing_key
+    message = f"{slot} would be a new disk, and its entry in the manifest has no {key}."
+    remedy = f"Add the key {key} to the entry of {slot}."
+    unnamed = unnamed_disks(want, have)
+    if unnamed and not slot.startswith(_FIRMWARE):
+        message += f" The {'template' if is_template else 'guest'} has {sizes_text(unnamed)}."
+        remedy = (
+            f"If the entry means a present disk, write slot: {unnamed[0].slot}. For a new, empty"
+            f" disk, add the key {key} to the entry of {slot}."
+        )
+    return Held(reason=Hold.UNSUPPORTED_CHANGE, message=message, remedy=remedy, setting=slot)
 
 
 def with_source_sizes(

@@ -150,8 +150,26 @@ def creation(
     proposal = proofs.inherited(builder, creation_actions.propose_creation(request, node))
     image = want.source.image if isinstance(want.source, FileSource) else None
     held = source_images.wait(builder, image, node) if image is not None else None
-    held = held or _windows_hold(builder, want, node)
+    held = held or _tie_hold(builder, want, node) or _windows_hold(builder, want, node)
     return proposal if held is None else Proposal(held=held)
+
+
+def _tie_hold(builder: PlanBuilder, want: DesiredGuest, node: NodeName) -> Held | None:
+    """Return the hold of a clone that could be made from several templates, else None."""
+    source = want.source
+    if not isinstance(source, CloneSource):
+        return None
+    observed = builder.inputs.observed
+    *others, last = find_template.equal_fits(want, source, node, observed, builder.templates)
+    if not others:
+        return None
+    return Held(
+        reason=Hold.NO_TEMPLATE,
+        message=f"Not created: templates {', '.join(map(str, others))} and {last} have the name"
+        f" {source.template}, and fit equally well on {node}.",
+        remedy="Give all but one of them another name in PVE, or write the VMID of the right one"
+        " in source.clone.template.",
+    )
 
 
 def _windows_hold(builder: PlanBuilder, want: DesiredGuest, node: NodeName) -> Held | None:

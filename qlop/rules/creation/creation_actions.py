@@ -65,8 +65,8 @@ from qlop.rules.config import (
 from qlop.rules.creation import (
     arrival,
     boot_devices,
+    device_lines,
     inherited_notes,
-    network_lines,
     restored_disks,
     restored_options,
     root_restore,
@@ -523,7 +523,7 @@ def _with_following(
         queues=tuple(queues),
         hardware_id=_hardware_id(request),
         notes=_recorded_notes(request),
-        networks=network_lines.of_new_guest(guest, have),
+        devices=device_lines.of_new_guest(guest, have),
     )
     if isinstance(action, RestoreGuest):
         step = replace(step, expects=expect.BACKUP.of(action.volume))

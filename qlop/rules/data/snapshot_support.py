@@ -6,11 +6,15 @@ and PVE/LXC/Config.pm), except drives with an ISO or cloud-init.
 """
 
 from collections import Counter
+from collections.abc import Iterable
 
 from qlop.model.archives.retention import is_scheduled
+from qlop.model.guest import node_device
 from qlop.model.guest.device import is_local_path
 from qlop.model.guest.guest import Disk, GuestKind, Power
+from qlop.model.guest.option import base_of
 from qlop.model.ids import NodeName, StorageId
+from qlop.model.observed.config_versions import as_running
 from qlop.model.observed.node import ObservedStorage
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
 from qlop.model.orders.timed_snapshot import OLD
@@ -28,6 +32,9 @@ further snapshot can make writes slower. Scheduled snapshots have a limit of the
 STATE_EXTRA = 500 * MIB
 """The space that PVE needs for a snapshot with memory, besides twice the memory
 (``PVE/QemuConfig.pm``)."""
+
+_WITHOUT_STATE = frozenset({"amd-sev", "intel-tdx", "virtiofs"})
+"""See ``check_non_migratable_resources`` in ``PVE/QemuMigrate/Helpers.pm``."""
 
 _ALL_FORMATS = frozenset({"lvmthin", "zfspool", "zfs", "rbd"})
 """Storage types that support snapshots of all volumes."""
@@ -59,12 +66,14 @@ def refusal(
     count = sum(not is_scheduled(found.name) for found in guest.snapshots.value)
     if count >= SNAPSHOTS_MAX:
         return f"the guest already has {count} snapshots; delete those that nobody needs"
+    if memory and (why := memory_refusal(guest, have, capacity)):
+        return why
     storages: dict[StorageId, ObservedStorage] = {}
     doubled: Counter[StorageId] = Counter()
     for disk in have.disks.values():
         if disk.is_cdrom:
             continue
-        why = _volume_refusal(guest, disk, observed)
+        why = _volume_refusal(guest.node, disk, observed)
         if why:
             return f"{disk.slot} {why}"
         storage = storage_on(observed, disk.storage, guest.node) if disk.storage else None
@@ -81,6 +90,36 @@ def refusal(
             if doubled[name]:
                 why += f", and each snapshot on LVM needs {format_size(doubled[name])}"
             return why
+    return ""
+
+
+def lasting_refusal(node: NodeName, disks: Iterable[Disk], observed: Observed) -> str:
+    """Return why these disks never have a snapshot, or "". A storage that is down may return."""
+    for disk in disks:
+        is_down = disk.storage is not None and storage_on(observed, disk.storage, node) is None
+        if not is_down and (why := _volume_refusal(node, disk, observed)):
+            return f"{disk.slot} {why}"
+    return ""
+
+
+def memory_refusal(guest: ObservedGuest, have: GuestConfig, capacity: Capacity) -> str:
+    """Return why a snapshot can't include the memory of a VM, or "". A stopped VM has none.
+
+    PVE itself refuses ``_WITHOUT_STATE``. For a PCI device that can't move live, QEMU refuses
+    ``savevm-start``.
+    """
+    if guest.power is Power.STOPPED:
+        return ""
+    for key, value in sorted(as_running(have).options.items()):
+        blocks = base_of(key) in _WITHOUT_STATE
+        if base_of(key) == "hostpci":
+            device = node_device.mapping_of(key, value)
+            mapping = capacity.mapping(device) if device else None
+            blocks = device is None or (
+                isinstance(mapping, Known) and not mapping.value.moves_live
+            )
+        if blocks:
+            return f"PVE can't save the memory of a VM with {key}"
     return ""
 
 
@@ -112,7 +151,7 @@ def volume_remedy(guest: ObservedGuest, have: GuestConfig, capacity: Capacity) -
     """Return how a person gives snapshots to the first disk without them, empty if none can."""
     observed = capacity.observed
     disks = (one for one in have.disks.values() if not one.is_cdrom)
-    disk = next((one for one in disks if _volume_refusal(guest, one, observed)), None)
+    disk = next((disk for disk in disks if _volume_refusal(guest.node, disk, observed)), None)
     storage = storage_on(observed, disk.storage, guest.node) if disk and disk.storage else None
     if disk is None or storage is None:
         return ""
@@ -149,12 +188,12 @@ def old_snapshots(guest: ObservedGuest, observed: Observed) -> tuple[str, ...]:
     )
 
 
-def _volume_refusal(guest: ObservedGuest, disk: Disk, observed: Observed) -> str:
+def _volume_refusal(node: NodeName, disk: Disk, observed: Observed) -> str:
     if is_local_path(disk) or disk.storage is None:
         return "is not a storage volume, and PVE can't snapshot it"
-    storage = storage_on(observed, disk.storage, guest.node)
+    storage = storage_on(observed, disk.storage, node)
     if storage is None:
-        return f"is on storage {disk.storage}, which is not active on {guest.node}"
+        return f"is on storage {disk.storage}, which is not active on {node}"
     volume_format = format_of(disk)
     if has_snapshots(storage, volume_format):
         return ""

@@ -53,7 +53,8 @@ def changed_keys(
     desired, found = inputs.desired, list[ChangedKey]()
     # A guest keeps its replica when `replicas` gives it another name.
     before = {old.replica: old for old in base.guests.values()} if base is not None else {}
-    owned = PlanFacts(inputs).ownership.owned
+    facts = PlanFacts(inputs)
+    owned = facts.ownership.owned
     for name, want in desired.guests.items():
         verdict = plan.verdicts.get(name)
         vmid = verdict.vmid if verdict is not None else None
@@ -68,6 +69,7 @@ def changed_keys(
             held=held_in(verdict.verdict) if verdict is not None else None,
             file_systems=file_systems.reported(inputs.observed, vmid),
             inputs=inputs,
+            templates=facts.templates,
             unread={wait.change.field for wait in waits if not wait.is_restarted},
         )
         if base is None:

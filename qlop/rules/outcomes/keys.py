@@ -10,7 +10,7 @@ from qlop.model.guest.device import CLOUD_INIT_VOLUME
 from qlop.model.guest.guest import GuestKind
 from qlop.model.guest.option import base_of
 from qlop.model.guest.option_table import DISK_BASES
-from qlop.model.outcomes.changed_key import GROW_KEY
+from qlop.model.outcomes.changed_key import GROW_KEY, SNAPSHOTS
 from qlop.model.secrets.secret import PASSWORD_OPTION, ROOT_PASSWORD
 from qlop.model.status.key_progress import SOURCE
 from qlop.rules.reverts import fields
@@ -57,7 +57,7 @@ def others(want: DesiredGuest, service: DesiredService) -> Mapping[str, object]:
         VMID_RANGE: want.vmid_range,
         POWER: want.power,
         PLACEMENT: want.placement,
-        "snapshots": want.snapshots,
+        SNAPSHOTS: want.snapshots,
         "shutdown": (want.shutdown_timeout, want.may_stop),
         "changes": want.change_policy,
         "windows": want.windows,

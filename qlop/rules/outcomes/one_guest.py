@@ -3,12 +3,19 @@
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from qlop.model.action.action import Creation, MarkForReplacement, RebootGuest, StartGuest
+from qlop.model.action.action import (
+    Creation,
+    MarkForReplacement,
+    RebootGuest,
+    StartGuest,
+)
+from qlop.model.action.traits import destination
 from qlop.model.addresses.own_addresses import Source, own_addresses
 from qlop.model.desired.change_policy import PLACEMENT, POWER, REPLACE, ChangeMode
 from qlop.model.desired.source_name import is_same_source, source_name
 from qlop.model.desired.state import (
     BackupSource,
+    CloneSource,
     DesiredDisk,
     DesiredGuest,
     DesiredService,
@@ -22,7 +29,14 @@ from qlop.model.observed import file_systems
 from qlop.model.observed.config_versions import as_running
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.observed.usage import FileSystem
-from qlop.model.outcomes.changed_key import FILE_SYSTEM, GROW_KEY, GUEST, PATH, ChangedKey
+from qlop.model.outcomes.changed_key import (
+    FILE_SYSTEM,
+    GROW_KEY,
+    GUEST,
+    PATH,
+    SNAPSHOTS,
+    ChangedKey,
+)
 from qlop.model.outcomes.key_outcome import EACH_GUEST, TakesEffect
 from qlop.model.plan.plan import PlanInput, PlannedAction
 from qlop.model.reading import Known
@@ -30,11 +44,12 @@ from qlop.model.secrets.secret import PASSWORD_OPTION
 from qlop.model.status.key_progress import SOURCE, changes_field, field_of_action
 from qlop.model.value_class import value_class
 from qlop.model.verdict import Held
-from qlop.rules.config import drives, instance_id, name_servers
-from qlop.rules.outcomes import inside, keys, mounts
+from qlop.rules.config import clone_check, drives, instance_id, name_servers
+from qlop.rules.data import snapshot_support
+from qlop.rules.outcomes import disks, inside, keys, mounts
 from qlop.rules.outcomes.inside import ARRIVES, Reach
 from qlop.rules.ownership import marks
-from qlop.rules.placement import choose_node
+from qlop.rules.placement import choose_node, find_template
 from qlop.rules.replacement import following
 from qlop.rules.reverts import fields, kept_values, removed_keys
 
@@ -90,6 +105,7 @@ class GuestInPlan:
     unread: Collection[str] = ()
     """The fields whose values of earlier commits still wait for a boot."""
     inputs: PlanInput
+    templates: Sequence[ObservedGuest] = ()
 
     @property
     def standing(self) -> instance_id.Standing:
@@ -111,11 +127,25 @@ class GuestInPlan:
         config = self.guest.config if self.guest is not None else None
         return config.value if isinstance(config, Known) else None
 
+    @property
+    def clone(self) -> GuestConfig | None:
+        """Return the configuration with which a planned clone begins, None without one."""
+        planned = find_template.in_steps((*self.steps, *self.requests), self.inputs.observed)
+        if planned is None or not isinstance(self.want.source, CloneSource):
+            return None
+        return clone_check.cloned(planned[1], self.want.source)
+
 
 def of_new_guest(one: GuestInPlan) -> Iterator[ChangedKey]:
     """Yield a guest as a whole, and those of its keys that will never arrive."""
     yield _changed(one, GUEST, ARRIVES, is_open=True)
     yield from _paths(one, ())
+    if clone := one.clone:
+        of_disks = disks.of_sizes(one.want, clone, one.templates)
+        of_disks |= disks.of_other_bus(one.want, clone)
+        yield from (_changed(one, field, found) for field, found in of_disks.items())
+    if found := _idle_schedule(one):
+        yield _changed(one, SNAPSHOTS, found)
     declared = {**keys.others(one.want, one.service), **keys.in_pve(one.want)}
     for field, value in declared.items():
         if value and (found := inside.never(one.want, one.have, field)):
@@ -283,6 +313,9 @@ def _written(one: GuestInPlan, field: str, value: str) -> ChangedKey:
     have = one.have
     if found := inside.never(want, have, field):
         return _changed(one, field, found)
+    if field.endswith(f".{fields.SIZE}") and (config := one.clone or have):
+        if found := disks.of_sizes(want, config, one.templates).get(field):
+            return _changed(one, field, found)
     if one.guest is None:
         return _changed(one, field, ARRIVES, is_open=True)
 
@@ -413,6 +446,8 @@ def _other(one: GuestInPlan, field: str, *, is_removed: bool) -> ChangedKey:
         return _changed(one, field, ARRIVES if _has_source(one) else _OLD_SYSTEM)
     if field == GROW_KEY and not is_removed:
         return _changed(one, field, inside.of_grow_key(want, one.have))
+    if field == SNAPSHOTS and (found := _idle_schedule(one)):
+        return _changed(one, field, found)
     if field == keys.VMID_RANGE:
         return _changed(one, field, _FIXED)
     if field in {keys.DRIVE, keys.DRIVE_SLOT} and not is_removed:
@@ -429,6 +464,29 @@ def _other(one: GuestInPlan, field: str, *, is_removed: bool) -> ChangedKey:
     if differs and _is_only_reported(one, field) and field in {POWER, PLACEMENT}:
         return _changed(one, field, _ONLY_REPORTED)
     return _changed(one, field, ARRIVES, is_open=differs)
+
+
+def _idle_schedule(planned: GuestInPlan) -> Reach | None:
+    """Return why a schedule takes no snapshot, None if it does or if there is none."""
+    want = planned.want
+    if want.snapshots.schedule is None:
+        return None
+    created = [step.action for step in planned.steps if isinstance(step.action, Creation)]
+    if created:
+        node = destination(created[0])
+        after = disks.after_changes(want, planned.clone, is_new=True)
+    elif planned.guest is not None:
+        node = planned.guest.node
+        after = disks.after_changes(want, planned.have, is_new=False)
+    else:
+        return None
+    why = snapshot_support.lasting_refusal(node, after, planned.inputs.observed)
+    if not why:
+        return None
+    remedy = (
+        "Use only volumes on LVM-thin, ZFS or Ceph, or qcow2 disks. Or remove snapshots.schedule."
+    )
+    return Reach(TakesEffect.NO_EFFECT, f"PVE can take no snapshot: {why}.", remedy)
 
 
 def _of_stated(planned: GuestInPlan, field: str) -> Reach:

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from dataclasses import replace
 
-from qlop.model.desired.state import DesiredGuest
+from qlop.model.desired.state import DesiredGuest, Snapshots
 from qlop.model.observed.state import GuestConfig
 from qlop.model.outcomes.changed_key import ChangedKey
 from qlop.model.outcomes.key_outcome import TakesEffect
@@ -31,6 +31,7 @@ def _without_values(want: DesiredGuest, have: GuestConfig) -> DesiredGuest:
     return replace(
         want,
         pool=None,
+        snapshots=Snapshots(),
         options={
             key: value
             for key, value in want.options.items()

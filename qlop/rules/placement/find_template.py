@@ -2,14 +2,17 @@
 
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
 from difflib import SequenceMatcher
 
+from qlop.model.action.action import CloneGuest
 from qlop.model.desired.state import CloneSource, DesiredGuest
 from qlop.model.guest.device import is_cloud_init_drive, is_local_path
 from qlop.model.guest.guest import Disk, GuestKind
 from qlop.model.guest.purpose import purpose_of
-from qlop.model.ids import NodeName, StorageId
-from qlop.model.observed.state import Observed, ObservedGuest
+from qlop.model.ids import NodeName, StorageId, VmId
+from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
+from qlop.model.plan.plan import PlannedAction
 from qlop.model.reading import Known
 from qlop.rules.builder.capacity import storage_on
 from qlop.rules.ownership.marks import config_of
@@ -37,8 +40,8 @@ def find(
     A clone can be on another node than its template only if both nodes share the storages of the
     new disks, and of all drives of the template, also of ISO files and the cloud-init drive
     (``clone_vm`` in ``PVE/API2/Qemu.pm`` and ``PVE/API2/LXC.pm``). Templates on the node itself
-    come first, then the lowest VMID. If no template allows that, the result is one whose clone can
-    move to ``node``, if it ``may_move``: see ``clone_node``.
+    come first. If no template allows that, the result is one whose clone can move to ``node``, if
+    it ``may_move``: see ``clone_node``. A creation also needs the answer of ``equal_fits``.
     """
     of_kind = [candidate for candidate in templates if candidate.kind is guest.kind]
     found = [one for one in of_kind if source.means(one.vmid, one.name)]
@@ -54,6 +57,42 @@ def find(
         reasons.append(reason)
     movable = (one for one in found if may_move and _can_move(guest, one, source, observed))
     return next(movable, reasons[0])
+
+
+def equal_fits(
+    guest: DesiredGuest,
+    source: CloneSource,
+    node: NodeName,
+    observed: Observed,
+    templates: Sequence[ObservedGuest],
+) -> list[VmId]:
+    """Return the VMIDs of the template for ``node``, and of all others that fit as well.
+
+    People keep a local copy on each node, also beside a shared template. That is no tie. A lock
+    does not last, and so must not decide which system a guest gets.
+    """
+    chosen = find(guest, source, node, observed, templates)
+    assert not isinstance(chosen, str), "the node was chosen because it has a template"
+    if source.is_built or str(source.template) == str(chosen.vmid):
+        return [chosen.vmid]
+
+    best = _fit(chosen, source, node, observed)
+    vmids = []
+    for template in templates:
+        other = replace(template, lock="")
+        is_usable = find(guest, source, node, observed, [other]) is other
+        if is_usable and _fit(other, source, node, observed) == best:
+            vmids.append(other.vmid)
+    return sorted(vmids)
+
+
+def _fit(
+    template: ObservedGuest, source: CloneSource, node: NodeName, observed: Observed
+) -> tuple[bool, bool, NodeName]:
+    """Return whether a template is on the node, whether it is shared, and where its clone begins."""
+    storages = (storage_on(observed, name, template.node) for name in sizes(template))
+    is_shared = all(storage and storage.shared for storage in storages)
+    return template.node == node, is_shared, clone_node(template, source, node, observed)
 
 
 def clone_node(
@@ -79,6 +118,18 @@ def _can_move(
     files = (one for one in disks if one.is_cdrom and not is_cloud_init_drive(one))
     places = (storage_on(observed, one.storage, template.node) for one in files if one.storage)
     return all(place is not None and place.shared for place in places)
+
+
+def in_steps(
+    steps: Iterable[PlannedAction], observed: Observed
+) -> tuple[CloneGuest, GuestConfig] | None:
+    """Return the clone among some actions, with its template. None if that is still being built."""
+    for step in steps:
+        if isinstance(step.action, CloneGuest):
+            template = observed.guests.get(step.action.source)
+            if template is not None and template.template and isinstance(template.config, Known):
+                return step.action, template.config.value
+    return None
 
 
 def sizes(template: ObservedGuest) -> Mapping[StorageId, int]:

@@ -69,6 +69,8 @@ def prepare(
     )
     if not isinstance(guest.snapshots, Known):  # That is no reason to give up rollbacks.
         return _no_snapshot(why, "Check that the node answers, and that the token has VM.Audit.")
+    if memory and (cause := snapshot_support.memory_refusal(guest, have, builder.capacity)):
+        return _no_snapshot(cause, "Write rollback.memory: false in the manifest.")
     if why:
         return _no_snapshot(why)
     steps = [

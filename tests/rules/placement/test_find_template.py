@@ -45,7 +45,14 @@ def with_cdrom(volume: str) -> ObservedGuest:
         pytest.param(2404, b.PVE1, [replace(SHARED_ON_1, name="2404")], 9000, id="number-as-name"),
         pytest.param(NAME, b.PVE2, [SHARED_ON_1, LOCAL_ON_2], 9002, id="same-node-comes-first"),
         pytest.param(
-            NAME, b.PVE3, [b.template(9005, node=b.PVE2), SHARED_ON_1], 9000, id="lowest-vmid"
+            NAME, b.PVE2, [b.template(9005, node=b.PVE2), SHARED_ON_1], 9005, id="one-on-each-node"
+        ),
+        pytest.param(
+            9000,
+            b.PVE1,
+            [SHARED_ON_1, replace(b.template(9005), name="9000")],
+            9000,
+            id="vmid-is-also-a-name",
         ),
         pytest.param(
             NAME,
@@ -55,6 +62,13 @@ def with_cdrom(volume: str) -> ObservedGuest:
             id="only-shared-storage-can-be-used",
         ),
         pytest.param(9002, b.PVE2, [SHARED_ON_1, LOCAL_ON_2], 9002, id="by-vmid"),
+        pytest.param(
+            NAME,
+            b.PVE1,
+            [SHARED_ON_1, b.template(9001, storage=b.LOCAL)],
+            9000,
+            id="local-copy-beside",
+        ),
     ],
 )
 def test_template_is_found(
@@ -70,6 +84,45 @@ def test_template_is_found(
     clone = planning.actions(plan)[0]
     assert isinstance(clone, CloneGuest)
     assert (clone.source, clone.target) == (source, node)
+
+
+@pytest.mark.parametrize("kind", GuestKind)
+@pytest.mark.parametrize(
+    ("node", "first", "second"),
+    [
+        pytest.param(b.PVE1, SHARED_ON_1, b.template(9005), id="on-the-node"),
+        pytest.param(b.PVE3, SHARED_ON_1, b.template(9005, node=b.PVE2), id="on-shared-storage"),
+        pytest.param(
+            b.PVE3,
+            b.template(storage=b.LOCAL),
+            b.template(9005, storage=b.LOCAL),
+            id="before-a-move",
+        ),
+        pytest.param(b.PVE1, SHARED_ON_1, replace(b.template(9005), lock="backup"), id="locked"),
+    ],
+)
+def test_templates_that_fit_equally_hold_the_creation(
+    kind: GuestKind, node: NodeName, first: ObservedGuest, second: ObservedGuest
+) -> None:
+    placement = Placement(allowed=frozenset({node}))
+    want = b.desired_guest(kind=kind, source=CloneSource(template=NAME), placement=placement)
+    have = b.observed(replace(first, kind=kind), replace(second, kind=kind), with_template=False)
+
+    plan = planning.plan_of(b.desired(want), have)
+
+    assert planning.actions(plan) == ()
+    assert planning.held(plan).reason is Hold.NO_TEMPLATE
+    assert "templates 9000 and 9005" in planning.held(plan).message
+
+
+def test_local_copies_on_two_nodes_serve_a_third_node() -> None:
+    placement = Placement(allowed=frozenset({b.PVE3}))
+    want = b.desired_guest(source=CloneSource(template=NAME), placement=placement)
+    have = b.observed(b.template(storage=b.LOCAL), LOCAL_ON_2, with_template=False)
+
+    plan = planning.plan_of(b.desired(want), have)
+
+    assert planning.verbs(plan)[:2] == ("clone", "migrate")
 
 
 @pytest.mark.parametrize(

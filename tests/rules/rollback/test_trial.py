@@ -532,3 +532,17 @@ def test_snapshot_includes_the_memory_if_declared() -> None:
 
     (snap,) = (action for action in planning.actions(plan) if isinstance(action, CreateSnapshot))
     assert snap.memory
+
+
+@pytest.mark.parametrize("memory", [True, False])
+def test_rollback_with_memory_holds_the_change_of_a_vm_with_a_pci_device(*, memory: bool) -> None:
+    plain = guest(1)
+    have = plain.config.value
+    have = replace(have, options={**have.options, "hostpci0": {"host": "0000:01:00"}})
+    rollback = Rollback(mode=RollbackMode.AUTO, memory=memory)
+    want = three_replicas.desired(three_replicas.want(1), rollback=rollback)
+
+    plan = three_replicas.plan(want, observed(replace(plain, config=Known(have))))
+
+    assert any(isinstance(step.action, CreateSnapshot) for step in plan.actions) is not memory
+    assert ("Write rollback.memory: false" in repr(plan.verdicts)) is memory

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pvesim.core.call import Call, Handlers, check_lock, write
 from pvesim.core.engine import World, guest_lock, migration_lock
 from pvesim.core.state import Guest, Kind, Task, Volume, Worker
-from pvesim.guests import drives, power
+from pvesim.guests import drives, mapped_devices, power
 from pvesim.lxc import options as lxc_options
 from pvesim.messages import ApiError, Row, TaskError
 from pvesim.outside import Json
@@ -126,7 +126,13 @@ def take(call: Call) -> Json:
     if name == "current" or (name == "vzdump" and not is_vm):
         raise ApiError(f"unable to use snapshot name '{name}' (reserved name)")
     if is_vm:
-        call.guest()
+        kinds = {key.rstrip("0123456789") for key in call.guest().config}
+        blockers = sorted(kinds & {"amd-sev", "intel-tdx", "virtiofs"})
+        if blockers and call.flag("vmstate"):
+            raise ApiError(
+                "Cannot live-migrate, snapshot (with RAM), or hibernate a VM with: "
+                + ", ".join(blockers)
+            )
     return call.fork(_names(call).take, call.vmid, lambda task: _take(call, task, name))
 
 
@@ -173,6 +179,17 @@ def _log_line(call: Call, text: str) -> str:
     return text if call.kind is Kind.QEMU else text.replace("VM", "container")
 
 
+def _check_pci_devices(world: World, guest: Guest) -> None:
+    """Refuse to save the state of a PCI device that can't move live, as QEMU does."""
+    mappings = mapped_devices.of(guest)
+    for key in drives.numbered(guest.config, "hostpci"):
+        if key not in mappings or not mapped_devices.moves_live(world, *mappings[key]):
+            raise TaskError(
+                f"VM {guest.vmid} qmp command 'savevm-start' failed - {key}: VFIO migration is"
+                " not supported in kernel"
+            )
+
+
 def _freeze_and_copy(call: Call, task: Task, guest: Guest, name: str) -> Worker:
     world = call.world
     is_running_vm = guest.is_running and guest.kind is Kind.QEMU
@@ -184,6 +201,7 @@ def _freeze_and_copy(call: Call, task: Task, guest: Guest, name: str) -> Worker:
             f"failed - got timeout"
         )
     if is_running_vm and call.flag("vmstate"):
+        _check_pci_devices(world, guest)
         storage = world.storages[qemu_snapshot.state_storage(world, guest)]
         state = qemu_snapshot.save_state(world, task, guest, storage, f"state-{name}")
         guest.snapshots[name]["vmstate"] = state.volid

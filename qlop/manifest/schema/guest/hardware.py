@@ -130,8 +130,8 @@ class Disk(OptionsModel):
     size: field_types.Size | None = Field(
         None,
         description="The size of the disk. qlop grows a smaller disk. It never shrinks a larger"
-        " one, and asks you to write that size. Not needed for a disk that comes with the source"
-        " and keeps its size.",
+        " one, and asks you to write that size. A size below that of the template or image has no"
+        " effect. Not needed for a disk that comes with the source and keeps its size.",
     )
     volume: field_types.Volume | None = Field(
         None, description="An [existing volume](changes.md#existing-volumes) instead of a new one."

@@ -52,7 +52,10 @@ class Snapshots(ManifestModel):
     prune: bool | None = Field(
         None, description="Delete snapshots that qlop created and that are no longer in `keep`."
     )
-    memory: bool | None = Field(None, description="VM: include the memory of a running VM.")
+    memory: bool | None = Field(
+        None,
+        description="VM: include the memory of a running VM. PVE can't with most PCI devices.",
+    )
     schedule: ScheduleText | None = Field(
         None,
         description="When further snapshots are taken, without memory. They are named"

@@ -147,7 +147,8 @@ class Clone(ManifestModel):
         None,
         description="Name of a Template document, or VMID or name of a template in PVE. If"
         " several templates have this name, qlop prefers the one on the node of the new guest,"
-        " and then one whose disks that node can reach. Required.",
+        " and then one whose disks that node can reach. If several fit equally, it creates no"
+        " guest. Required.",
     )
     full: bool | None = Field(
         None,

@@ -1,14 +1,28 @@
-"""Describe the networks that a new guest gets."""
+"""Describe the networks that a new guest gets, and the disks that a clone inherits."""
 
 from collections.abc import Iterator, Mapping
 
 from qlop.model.desired.contact_address import addresses_of
-from qlop.model.desired.state import BackupSource, DesiredGuest
+from qlop.model.desired.state import BackupSource, CloneSource, DesiredGuest
 from qlop.model.observed.state import GuestConfig
+from qlop.model.units import format_size
+from qlop.rules.config import drives
 
 
 def of_new_guest(want: DesiredGuest, source: GuestConfig | None) -> tuple[str, ...]:
-    """Return a line for each card. ``source`` is the configuration of the template or backup."""
+    """Return a line for each device. ``source`` is the configuration of the template or backup."""
+    return (*_disk_lines(want, source), *_card_lines(want, source))
+
+
+def _disk_lines(want: DesiredGuest, source: GuestConfig | None) -> Iterator[str]:
+    if source is None or not isinstance(want.source, CloneSource):
+        return
+    for disk in drives.data_disks(source):
+        size = format_size(disk.size_bytes) if disk.size_bytes else "a disk"
+        yield f"{disk.slot}: {size} from the template"
+
+
+def _card_lines(want: DesiredGuest, source: GuestConfig | None) -> tuple[str, ...]:
     cards = dict(_of_source(source)) if source is not None else {}
     kept = {} if isinstance(want.source, BackupSource) else cards
     declared = {
