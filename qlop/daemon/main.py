@@ -13,6 +13,7 @@ from qlop.adapters.secrets.rotation import Rotation
 from qlop.adapters.settings.reporting import UptimeKumaSettings
 from qlop.adapters.settings.settings import Settings
 from qlop.adapters.system import progress
+from qlop.cycle.controller.acceptance_expiry import AcceptanceExpiry
 from qlop.cycle.controller.cycle import CycleResult
 from qlop.cycle.controller.cycle_without_plan import unwatched
 from qlop.cycle.controller.git.git_watch import GitWatch
@@ -79,7 +80,7 @@ class Daemon:
         self.shared = shared = Shared(settings, act=act, watch=watch)
         self.control = DaemonControl(shared)
         self._notifier: Notifier | None = None
-        self._order_ends = after_cycle.OrderEnds(shared.book, shared.trail)
+        self._order_ends: after_cycle.OrderEnds | None = None
         self._problems = OpenProblems(shared.bugs.bugs)
         self._listeners = (Listener(name="socket"), Listener(name="port"))
         self._secure_page = SecurePage(settings.web, shared.clock.now)
@@ -128,7 +129,9 @@ class Daemon:
     async def _active(self) -> AsyncIterator[None]:
         """Send messages and count the uptime. Another daemon may have written their files before."""
         async with self.shared.standby.active() as takes_over:
-            self._order_ends = after_cycle.OrderEnds(self.shared.book, self.shared.trail)
+            self._order_ends = after_cycle.OrderEnds(
+                self.shared.book, self.shared.trail, AcceptanceExpiry(self.shared.state)
+            )
             self._problems = OpenProblems(self.shared.bugs.bugs)
             self._notifier = Notifier(
                 self.shared.settings.notify, self.shared.state, takes_over=takes_over
@@ -360,6 +363,7 @@ class Daemon:
             ),
         }
         if self.shared.act or self.shared.watch:
+            assert self._order_ends is not None, "only an active daemon has cycles"
             followers["the ends of acceptances"] = partial(self._order_ends.note, status, problems)
         if self.shared.act and self.shared.fleet is not None:
             followers["the report to the fleet"] = partial(self.shared.fleet.note, status)

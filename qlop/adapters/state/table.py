@@ -42,6 +42,9 @@ PROTECTIONS = Kind(
 NOTIFICATIONS = Kind("notifications.json", "sent and unsent messages", has_watcher_file=True)
 WARNINGS = Kind("warnings.json", "expiring tokens and certificates", has_watcher_file=True)
 DAMAGE = Kind("damage.json", "backups that have failed a verification", has_watcher_file=True)
+ACCEPTANCES = Kind(
+    "acceptances.json", "how long accepted risks have been gone", has_watcher_file=True
+)
 INCIDENTS = Kind(
     "incidents.json", "the incidents in `qlop history`", Copy.JOINS, has_watcher_file=True
 )
@@ -68,6 +71,7 @@ ALL = (
     NOTIFICATIONS,
     WARNINGS,
     DAMAGE,
+    ACCEPTANCES,
     INCIDENTS,
     UPTIME,
     COPIES,

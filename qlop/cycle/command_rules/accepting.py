@@ -55,7 +55,7 @@ def may_be_renamed(typed: str, problems: Sequence[Document]) -> bool:
     )
 
 
-def guests_left_down(given: Iterable[Accept], problems: Iterable[Document]) -> str:
+def guests_left_down(given: Sequence[Accept], problems: Iterable[Document]) -> str:
     """Return what to do about the guests of accepted nodes, empty if none is down."""
     nodes = {order.subject for order in given}
     acceptable, managed = list[str](), list[str]()
@@ -69,7 +69,8 @@ def guests_left_down(given: Iterable[Accept], problems: Iterable[Document]) -> s
             managed.append(_subject(problem))
     sentences = []
     if acceptable:
-        accept = command("qlop", "accept", *acceptable, STAYS_OFF, "-r", "WHY")
+        flags = ["--recurring"] if given[0].is_recurring else []
+        accept = command("qlop", "accept", *acceptable, STAYS_OFF, *flags, "-r", "WHY")
         sentences.append(
             f"Guests of the node are still down. To accept that too: `{accept.text}`."
         )

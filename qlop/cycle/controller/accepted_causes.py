@@ -10,9 +10,10 @@ from qlop.cycle.controller.ended_acceptance import ends_of
 from qlop.model.ids import OrderId
 from qlop.model.orders.orders import Accept, Order
 from qlop.model.status.outage import CLUSTER
-from qlop.model.status.problem import Problem, Proof, accepted_parts
+from qlop.model.status.problem import Problem, Proof
 from qlop.model.status.status import Status
 from qlop.reporting.problems.ends import Evidence
+from qlop.reporting.problems.passing import ends_with_cause
 from qlop.reporting.problems.warnings import WITH_SUBJECT
 
 FIRST_READS: Final = timedelta(minutes=2)
@@ -71,8 +72,8 @@ class AcceptedCauses:
     def _is_over(
         self, order: Accept, problems: Sequence[Problem], evidence: Evidence, age: timedelta
     ) -> bool:
-        if accepted_parts(order) or (not order.cause and order.subject != CLUSTER):
-            return False  # A state that may come and go, such as a guest without backups.
+        if order.is_recurring or not ends_with_cause(order):
+            return False
         for problem in problems:
             newer = problem.accepted
             if newer and _scope(newer) == _scope(order):

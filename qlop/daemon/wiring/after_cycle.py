@@ -6,11 +6,13 @@ from dataclasses import dataclass, field, replace
 
 from qlop.adapters.journal.orderbook import SqliteOrderBook
 from qlop.cycle.controller import ended_acceptance
+from qlop.cycle.controller.acceptance_expiry import AcceptanceExpiry
 from qlop.cycle.controller.accepted_causes import AcceptedCauses
 from qlop.cycle.controller.cycle import CycleResult
 from qlop.daemon.wiring.components import Components
 from qlop.model.bugs import contained, judgement
 from qlop.model.messages.finding import Finding
+from qlop.model.orders.orders import Order
 from qlop.model.status.problem import Problem
 from qlop.model.status.status import Status
 from qlop.ports import PortError
@@ -65,14 +67,16 @@ class OrderEnds:
 
     book: SqliteOrderBook
     trail: Trail
+    expiry: AcceptanceExpiry
     _accepted: AcceptedCauses = field(default_factory=AcceptedCauses)
 
     def note(self, status: Status, problems: Sequence[Problem]) -> None:
         """Write these ends. Nobody knows whether a reason is gone if a bug may hide it."""
+        ended: list[Order] = [*self.expiry.ends(status, problems)]
         if status.lacks_plan:
             self._accepted = AcceptedCauses()  # The checks need time again, as after a start.
             return
-        ended = self._accepted.orders(status, problems)
+        ended += self._accepted.orders(status, problems)
         for end in ended_acceptance.revocations(status, problems):
             if self._accepted.is_checked(end.order, status):
                 ended.append(end)

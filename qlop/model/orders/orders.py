@@ -506,6 +506,12 @@ class Accept(BaseOrder):
     cause: str = ""
     """The cause of the problem. Empty if the risk has only one, and in orders up to 1.3."""
     guest: GuestIdentity | None = None
+    is_recurring: bool = False
+    """The risk comes and goes by plan, so the order does not end with it."""
+
+    def covers_outage(self, since: datetime) -> bool:
+        """Return whether a person has accepted an outage that began at this time."""
+        return self.is_recurring or since <= self.at
 
 
 @value_class

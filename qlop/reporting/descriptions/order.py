@@ -178,7 +178,8 @@ def what_text(order: Order) -> str:  # noqa: C901, PLR0912 - one case for each o
                 more += ", with approved moves"
             return f"drain node {node}{more}"
         case kind.Accept():
-            return f"accept the risk {order.risk} of {order.subject}"
+            risk = "recurring risk" if order.is_recurring else "risk"
+            return f"accept the {risk} {order.risk} of {order.subject}"
         case kind.Rebalance():
             return "rebalance the nodes"
         case kind.CancelReturn(node=node):

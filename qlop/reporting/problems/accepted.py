@@ -80,7 +80,7 @@ def _subjects(problem: Problem) -> Iterator[str]:
 
 
 def _covers(order: Accept, problem: Problem) -> bool:
-    if problem.outage and problem.since and order.at < problem.since:
+    if problem.outage and problem.since and not order.covers_outage(problem.since):
         return False
     if not order.cause or order.risk == FORMER_SHARED_STORAGE:
         return True

@@ -9,6 +9,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.ids import VmId
 from qlop.model.orders.orders import Accept
 from qlop.model.status.node_outage import node_subject
+from qlop.model.status.outage import CLUSTER
 from qlop.model.status.problem import Problem, accepted_parts
 from qlop.model.status.renamed_guests import new_subjects
 from qlop.model.status.status import Status
@@ -26,11 +27,26 @@ _OF_BACKUPS = (
 _PASSING = (*_REMEMBERED, *_OF_BACKUPS, *space.RISKS)
 
 
+def expiring(status: Status) -> list[Accept]:
+    """Return the acceptances that end with their risks."""
+    accepted = [order for order in status.orders if isinstance(order, Accept)]
+    return [order for order in accepted if not order.is_recurring]
+
+
+def ends_with_cause(order: Accept) -> bool:
+    """Return whether an order is for one cause of a warning or a broken protection."""
+    return not accepted_parts(order) and (bool(order.cause) or order.subject == CLUSTER)
+
+
+def ends_with_recovery(order: Accept) -> bool:
+    """Return whether an order ends as soon as its fault is over."""
+    is_fault = order.risk.startswith(_PASSING) and order.risk != space.RISKS[0]
+    return is_fault or ends_with_cause(order)
+
+
 def outlived(status: Status, problems: Sequence[Problem] | None = None) -> list[Accept]:
     """Return the orders that would silence the next fault of their kind."""
-    orders = [
-        one for one in status.orders if isinstance(one, Accept) and one.risk.startswith(_PASSING)
-    ]
+    orders = [order for order in expiring(status) if order.risk.startswith(_PASSING)]
     if not (orders and status.is_read and status.watched):
         return []
     found = problems_of(status) if problems is None else problems

@@ -29,6 +29,7 @@ __all__ = [
     "full",
     "inactive_key",
     "inactive_storages",
+    "is_freed",
     "is_outgrown",
     "is_unmounted",
     "storage_key",
@@ -185,6 +186,16 @@ def is_outgrown(order: Accept, subject: str, status: Status, problems: Sequence[
     if RISKS.index(order.risk) <= max(levels, default=0):
         return False
     return bool(levels or keys & freed(status))
+
+
+def is_freed(order: Accept, subject: str, status: Status) -> bool:
+    """Return whether the storage or the file systems of an acceptance were measured with space."""
+    stores = [store for store in status.usage.storages if store.subject == subject]
+    if stores:
+        return all(store.used_share < FREED_SHARE for store in stores)
+    disks = _file_systems(status, subject)
+    parts = accepted_parts(order) or {disk.mountpoint for disk in disks}
+    return bool(disks) and not _is_tight([disk for disk in disks if disk.mountpoint in parts])
 
 
 def _file_systems(status: Status, subject: str) -> Sequence[FileSystem]:

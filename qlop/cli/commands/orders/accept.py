@@ -1,5 +1,6 @@
 """``qlop accept NAME``: accept a risk, so that it stays visible and is silent."""
 
+from dataclasses import replace
 from datetime import timedelta
 from typing import Annotated
 
@@ -23,18 +24,31 @@ Names = Annotated[
         " one has several risks, add the name of the risk.",
     ),
 ]
+Recurring = Annotated[
+    bool,
+    typer.Option(
+        "--recurring",
+        help="Keep the risk accepted while it is gone, because it returns by plan. For example,"
+        " a node is off on weekends.",
+    ),
+]
 
 
 def accept(
-    names: Names, *, end: EndOptions, given: OrderOptions, as_json: options.Json = False
+    names: Names,
+    *,
+    recurring: Recurring = False,
+    end: EndOptions,
+    given: OrderOptions,
+    as_json: options.Json = False,
 ) -> int:
     """Accept a risk, such as a guest that another product backs up.
 
     For example: `qlop accept payroll --reason "Veeam saves this guest"`. The risk stays visible in
     `qlop status`, with your reason. It no longer needs you, and causes no notification.
 
-    This lasts until `qlop revoke NAME`, unless you give an end. An accepted warning or fault ends
-    with its cause.
+    An accepted warning or fault ends with its cause, and any other acceptance when its risk has
+    been gone for a day. To end one earlier, give an end, or run `qlop revoke NAME`.
     """
     head = order_options.head(given, end, default=timedelta(days=1))
     until = None if end == EndOptions() else head["until"]
@@ -50,6 +64,7 @@ def accept(
         for name in names
     ]
     orders = accepting.orders(meant, problems, new_head)
+    orders = [replace(order, is_recurring=recurring) for order in orders]
     exit_code = order_options.give(orders, given, as_json=as_json)
     if note := accepting.guests_left_down(orders, problems):
         terminal.show_note(note)

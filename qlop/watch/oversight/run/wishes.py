@@ -28,7 +28,7 @@ def note_accepted(memory: Memory, orders: Collection[Accept], now: datetime) -> 
         if memory.guests[vmid].node is None and not memory.guests[vmid].is_running:
             # qlop does not remember that it ran, so this is the stop that was accepted.
             since = min([since, *(order.at for order in own)])
-        ends = [order.until for order in own if since <= order.at]
+        ends = [order.until for order in own if order.covers_outage(since)]
         is_for_good = any(end is None or end - now > _FOR_GOOD for end in ends)
         memory.guests[vmid].lacks_agent = risk == SILENT_AGENT and is_for_good
         memory.troubled[vmid] = replace(guest, since=since, is_accepted=bool(ends))

@@ -40,6 +40,7 @@ _AFTER_FAILED_RUN: Final = frozenset(
         RiskKind.STOPPED_WITHOUT_BACKUP,
     }
 )
+_ABOUT_JOB: Final = frozenset({RiskKind.NO_RECENT_BACKUP, RiskKind.NO_JOB})
 _OF_SERVER: Final = "backup-server/"
 SEE_COMMANDS: Final = Remedy(
     'The commands are under "Are we safe?" in ', command("qlop", "status", "--all"), "."
@@ -158,14 +159,14 @@ def _problems(same: _Same, declared: AbstractSet[str], *, is_blind: bool) -> tup
 def _problem(
     risk: Risk, guest: GuestAtRisk, *, need: Need, is_unsaved: bool, has_job: bool
 ) -> Problem:
-    """Return a risk of one guest. The end of its job and the end of its backups are one problem."""
+    """Return a risk of one guest."""
     kind, name = risk.kind, guest.name if guest.is_managed else guest.name_and_vmid
-    is_about_job = kind in {RiskKind.NO_RECENT_BACKUP, RiskKind.NO_JOB}
+    is_about_job = kind in _ABOUT_JOB
     message = risk.message
     if kind is RiskKind.NO_RECENT_BACKUP and not has_job:
         message += ", and in no backup job"
     return Problem(
-        key=f"risk/{guest.vmid}/{'backup' if is_about_job else kind.value}",
+        key=key_of(guest.vmid, kind),
         code=kind.value,
         subjects=(name,),
         need=need,
@@ -182,6 +183,11 @@ def _problem(
         accepted_as=guest.name_and_vmid,
         other_names=(guest.name, str(guest.vmid)),
     )
+
+
+def key_of(vmid: VmId, kind: RiskKind) -> str:
+    """Return the key of a risk. The end of a job and the end of the backups are one problem."""
+    return f"risk/{vmid}/{'backup' if kind in _ABOUT_JOB else kind.value}"
 
 
 def is_complete(status: Status) -> bool:
