@@ -135,8 +135,8 @@ def what_text(order: Order) -> str:  # noqa: C901, PLR0912 - one case for each o
         case kind.Restore(volume=volume):
             dump = f", then its dump {' and '.join(order.dumps)}" if order.dumps else ""
             kept = f", keep {', '.join(order.kept)}" if order.kept else ""
-            empty = f", empty {', '.join(order.emptied)}" if order.emptied else ""
-            return f"restore {_guest(order)} from {volume}{kept}{empty}{dump}"
+            emptied = f", empty {', '.join(order.emptied)}" if order.emptied else ""
+            return f"restore {_guest(order)} from {volume}{kept}{emptied}{dump}"
         case kind.MakeCopy(purpose=purpose, volume=volume):
             commit = f", with commit {order.commit.id}" if order.commit is not None else ""
             return f"{purpose.value} of {_guest(order)} from {volume}{commit}"

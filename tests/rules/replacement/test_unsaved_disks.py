@@ -73,7 +73,9 @@ def unsaved(guest, *others, want=WEB, saved=(SYSTEM, DATA)):
 
 def test_only_data_that_the_restored_guest_would_lack_needs_a_choice():
     guest = old(SYSTEM, DATA)
-    existing = replace(WEB, disks=(DesiredDisk(slot="scsi1", size_bytes=None, volume=DATA.volume),))
+    existing = replace(
+        WEB, disks=(DesiredDisk(slot="scsi1", size_bytes=None, volume=DATA.volume),)
+    )
 
     assert unsaved(guest) == {"scsi1": ""}
     assert unsaved(guest, saved=(SYSTEM, replace(DATA, properties={}))) == {}
