@@ -1,0 +1,109 @@
+"""A swap that is cancelled, can't move a disk, or can't stay on its node."""
+
+import re
+from dataclasses import replace
+
+import pytest
+
+from tests.inherited.site import adopted, part
+from tests.laws.incidents.swaps import DataDisk, in_gui, offered
+
+pytestmark = [pytest.mark.real, pytest.mark.slow]  # Each test runs a daemon.
+
+MOVE, EMPTY = "--keep-disks files", "--from-backup files"
+
+
+def test_swap_that_is_cancelled_after_the_move_returns_the_disk(tmp_path):
+    with adopted(tmp_path, "files") as site:
+        disk = DataDisk(site, "files", "scsi1")
+        order = re.search(r"order (\w+):", disk.swap(f"{MOVE} --no-wait"))[1]
+        tasks = site.cluster.world.tasks
+        for _ in range(6000):
+            if any(task.type == "qmmove" for task in tasks.values()):
+                break
+            site.wait(0.05)
+        site.stop_daemon()
+        site.type(f"qlop revoke {order}")
+        assert not disk.is_in(disk.original)
+
+        site.start_daemon()
+        site.wait(120)
+
+        assert disk.running() is disk.original
+        assert disk.is_in(disk.original)
+        assert disk.original.config["onboot"] == "1"
+        assert "ONLY COPY" not in site.type("qlop status --all")
+
+
+def test_snapshots_keep_a_disk_in_its_guest_until_they_are_deleted(tmp_path):
+    with adopted(tmp_path, "files") as site:
+        disk = DataDisk(site, "files", "scsi1")
+        site.in_gui("files", "POST", "/snapshot", snapname="before")
+        site.wait(60)
+        refusal = disk.swap(MOVE, fails=True)
+        assert "guest 105 has snapshots (the last one is before)" in refusal
+        assert offered(refusal) == [EMPTY]
+
+        site.in_gui("files", "DELETE", "/snapshot/before")
+        site.wait(60)
+        assert MOVE in disk.swap("--dry-run")
+        assert "scsi1 moves to the restored guest" in disk.swap(MOVE)
+        restored = disk.running()
+        in_gui(site, restored, "POST", "/snapshot", snapname="after")
+        site.wait(60)
+        assert "scsi1 can't return to guest 105" in disk.undo(fails=True)
+        assert disk.running() is restored
+
+        in_gui(site, restored, "DELETE", "/snapshot/after")
+        site.wait(60)
+        assert "scsi1 returns to guest 105" in disk.undo()
+        assert disk.is_in(disk.running())
+
+
+def test_protection_in_the_backup_does_not_keep_the_volume_from_the_restored_container(tmp_path):
+    spec = part("wiki")
+    (wiki,) = spec.guests
+    wiki = replace(wiki, config={**wiki.config, "mp0": "local-lvm:20,mp=/srv", "protection": "1"})
+    with adopted(tmp_path, spec=replace(spec, guests=(wiki,))) as site:
+        disk = DataDisk(site, "wiki", "mp0")
+        assert "has the option Protection" in disk.question()
+        site.add("wiki", "protection: false")
+        site.wait(120)
+
+        assert "done: " in disk.swap("--keep-disks wiki")
+
+        assert disk.is_in(disk.running())
+        assert disk.running().config["protection"] == "0"
+
+
+def test_disk_that_is_added_during_a_swap_holds_it_until_a_person_chooses(tmp_path):
+    with adopted(tmp_path, "erp-app") as site:
+        original = site.guest("erp-app")
+        site.type("qlop restore erp-app --swap --yes --no-wait")
+        in_gui(site, original, "PUT", "/config", scsi1="local-lvm:10")
+        disk, booted = DataDisk(site, "erp-app", "scsi1"), original.run
+        site.wait(600)
+        assert len(disk.guests()) == 2
+        assert original.run is booted
+        move, _ = offered(" ".join(site.type("qlop status").split()))
+
+        assert "done: " in disk.swap(move)
+
+        assert len(disk.guests()) == 2
+        assert disk.running() is not original
+        assert disk.is_in(disk.running())
+
+
+def test_swap_names_the_new_node_if_the_guest_cannot_stay(tmp_path):
+    with adopted(tmp_path, "erp-app", "wiki") as site:
+        assert "can't stay" not in site.type("qlop restore erp-app --swap --dry-run")
+        site.do("storage local-lvm@pve2 fill 99%", wait_s=120)
+
+        question = " ".join(site.type("qlop restore erp-app --swap", "no", fails=True).split())
+        named = re.search(r"can't stay on pve2, and is created on (\w+)\.", question)[1]
+        site.type("qlop restore erp-app --swap --yes")
+
+        assert site.cluster.world.guests[10000].node == named
+        assert "must name erp-app" in site.type(
+            "qlop restore erp-app --swap --keep-disks wiki", fails=True
+        )
