@@ -94,7 +94,8 @@ def suspend(
     exit_code = order_options.give(orders, given, as_json=as_json)
     if not as_json:
         terminal.show_note(
-            "Backups of running guests go on. qlop makes its own once a day at most."
+            "Backups of running guests go on. qlop makes its own once a day at most, while the"
+            " storage and its retention have room."
         )
     show_later_ends(orders, given)
     show_way_to_end(suspensions)
