@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from difflib import SequenceMatcher
+from typing import NamedTuple
 
 from qlop.model.action.action import CloneGuest
 from qlop.model.desired.state import CloneSource, DesiredGuest
@@ -68,8 +69,8 @@ def equal_fits(
 ) -> list[VmId]:
     """Return the VMIDs of the template for ``node``, and of all others that fit as well.
 
-    People keep a local copy on each node, also beside a shared template. That is no tie. A lock
-    does not last, and so must not decide which system a guest gets.
+    People keep a copy on each node, also beside a shared template. That is no tie, but a template
+    with other disks is no copy. A lock does not last, and so must not decide which system a guest gets.
     """
     chosen = find(guest, source, node, observed, templates)
     assert not isinstance(chosen, str), "the node was chosen because it has a template"
@@ -80,19 +81,33 @@ def equal_fits(
     vmids = []
     for template in templates:
         other = replace(template, lock="")
-        is_usable = find(guest, source, node, observed, [other]) is other
-        if is_usable and _fit(other, source, node, observed) == best:
+        if find(guest, source, node, observed, [other]) is not other:
+            continue
+        fit = _fit(other, source, node, observed)
+        if fit.way != best.way:
+            continue
+        if fit.place == best.place or _disk_sizes(other) != _disk_sizes(chosen):
             vmids.append(other.vmid)
     return sorted(vmids)
 
 
-def _fit(
-    template: ObservedGuest, source: CloneSource, node: NodeName, observed: Observed
-) -> tuple[bool, bool, NodeName]:
-    """Return whether a template is on the node, whether it is shared, and where its clone begins."""
+class _Fit(NamedTuple):
+    way: tuple[bool, bool]
+    """Whether the template is shared, and whether its clone needs a move."""
+    place: tuple[bool, NodeName]
+    """Whether the template is on the node of the new guest, and where its clone begins."""
+
+
+def _fit(template: ObservedGuest, source: CloneSource, node: NodeName, observed: Observed) -> _Fit:
     storages = (storage_on(observed, name, template.node) for name in sizes(template))
     is_shared = all(storage and storage.shared for storage in storages)
-    return template.node == node, is_shared, clone_node(template, source, node, observed)
+    first_node = clone_node(template, source, node, observed)
+    return _Fit(way=(is_shared, first_node != node), place=(template.node == node, first_node))
+
+
+def _disk_sizes(template: ObservedGuest) -> dict[str, int | None]:
+    disks = config_of(template).disks.values()
+    return {disk.slot: disk.size_bytes for disk in disks if not disk.is_cdrom}
 
 
 def clone_node(

@@ -86,6 +86,12 @@ def test_template_is_found(
     assert (clone.source, clone.target) == (source, node)
 
 
+def rebuilt(template):
+    config = template.config.value
+    disks = {slot: replace(disk, size_bytes=9 * GIB) for slot, disk in config.disks.items()}
+    return replace(template, config=planning.known(replace(config, disks=disks)))
+
+
 @pytest.mark.parametrize("kind", GuestKind)
 @pytest.mark.parametrize(
     ("node", "first", "second"),
@@ -99,6 +105,13 @@ def test_template_is_found(
             id="before-a-move",
         ),
         pytest.param(b.PVE1, SHARED_ON_1, replace(b.template(9005), lock="backup"), id="locked"),
+        pytest.param(b.PVE1, SHARED_ON_1, rebuilt(b.template(9005, node=b.PVE2)), id="rebuilt"),
+        pytest.param(
+            b.PVE3,
+            b.template(storage=b.LOCAL),
+            rebuilt(b.template(9005, node=b.PVE2, storage=b.LOCAL)),
+            id="rebuilt-before-a-move",
+        ),
     ],
 )
 def test_templates_that_fit_equally_hold_the_creation(
