@@ -51,9 +51,15 @@ def test_node_that_is_off_on_weekends_is_accepted_once_with_its_guests(tmp_path)
     with watched(tmp_path, "wiki", "dns", settings=QUICK) as site:
         site.do("node pve3 shutdown", wait_s=200)
         said = site.type("qlop accept pve3 --recurring -r weekends")
-        site.type(said.split("`")[1].replace("WHY", "weekends"))
+        assert "covers the unmanaged guests" in said
         site.do("node pve3 up", wait_s=DAY_S + 300)
         assert site.guest("wiki").is_running
+        site.forget_messages()
+
+        site.do(f"guest {site.guest('wiki').vmid} crash", wait_s=300)
+        assert site.titles("wiki")
+        site.in_gui("wiki", "POST", "/status/start")
+        site.sleep_through(300)
         site.forget_messages()
 
         site.do("node pve3 shutdown", wait_s=1200)

@@ -68,9 +68,10 @@ def guests_left_down(given: Sequence[Accept], problems: Iterable[Document]) -> s
         else:
             managed.append(_subject(problem))
     sentences = []
-    if acceptable:
-        flags = ["--recurring"] if given[0].is_recurring else []
-        accept = command("qlop", "accept", *acceptable, STAYS_OFF, *flags, "-r", "WHY")
+    if acceptable and given[0].is_recurring:
+        sentences.append("This also covers the unmanaged guests of the node, while it is off.")
+    elif acceptable:
+        accept = command("qlop", "accept", *acceptable, STAYS_OFF, "-r", "WHY")
         sentences.append(
             f"Guests of the node are still down. To accept that too: `{accept.text}`."
         )

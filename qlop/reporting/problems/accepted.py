@@ -10,7 +10,8 @@ from qlop.model.messages.remedy import Remedy, command
 from qlop.model.messages.shared_cause import EACH_GUEST, TARGETS_MAX
 from qlop.model.orders.orders import Accept, Head, Order
 from qlop.model.status.needs import Need
-from qlop.model.status.outage import CLUSTER
+from qlop.model.status.node_outage import node_subject
+from qlop.model.status.outage import CLUSTER, Cause
 from qlop.model.status.problem import Problem, Proof, accepted_parts
 from qlop.model.text.json_value import Document, json_value
 from qlop.reporting.descriptions.order import order_document
@@ -52,6 +53,10 @@ def marked(
     def judged(problem: Problem) -> Problem:
         names = [present.get(name, name) for name in _subjects(problem)]
         own = [order for name in names for order in given.get((name, problem.risk), ())]
+        if problem.code == Cause.ON_OFFLINE_NODE.value and problem.node is not None:
+            # An order of the guest itself would also hide its crash while the node is online.
+            of_node = given.get((node_subject(problem.node), problem.risk), ())
+            own += [order for order in of_node if order.is_recurring]
         is_mount = problem.parts and problem.proof is Proof.SPACE
         has_more_mounts = (
             is_mount and with_parts[problem.subject, problem.code] > problem.needs_person
