@@ -17,6 +17,7 @@ def has_taken_effect(intended: Intended, observed: Observed) -> bool:
         or _has_servers(intended, observed)
         or _is_disk_moved(intended, observed)
         or _is_file_written(intended, observed)
+        or _is_backup_protected(intended, observed)
     )
 
 
@@ -94,6 +95,14 @@ def _has_servers(intended: Intended, observed: Observed) -> bool:
     if not isinstance(balancer, Known):
         return False
     return balancer.value.servers_digest == expect.FILE.get(intended)
+
+
+def _is_backup_protected(intended: Intended, observed: Observed) -> bool:
+    listed = observed.backups.get(intended.vmid)
+    if expect.PROTECTED.get(intended) != "lasting" or not isinstance(listed, Known):
+        return False
+    protected = {backup.volume for backup in listed.value if backup.is_protected}
+    return expect.VOLUME.get(intended) in protected
 
 
 def _is_disk_moved(intended: Intended, observed: Observed) -> bool:

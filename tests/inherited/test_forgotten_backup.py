@@ -1,4 +1,4 @@
-"""The last backup of a guest outlives ``qlop forget``, and the next guest with its VMID."""
+"""The last backup of a guest outlives its manifest, and the next guest with its VMID."""
 
 import re
 
@@ -6,6 +6,7 @@ import pytest
 
 from tests.inherited.restores import backups_of
 from tests.inherited.site import adopted
+from tests.inherited.test_disk_rollbacks import failing_actions
 from tests.inherited.test_last_backup import limit_protections
 from tests.inherited.test_life_of_guests import send
 
@@ -28,18 +29,44 @@ def back_up(site, **params):
     return volume
 
 
-@pytest.mark.parametrize("keeps", [True, False], ids=["daemon", "own-files"])
-def test_forget_protects_the_newest_backup_of_the_guest_and_not_of_its_vmid(tmp_path, keeps):
-    with adopted(tmp_path, "erp-app", "dns", keeps=keeps) as site:
+def entries(site, volume):
+    return " ".join(site.type("qlop history").split()).count(f"protect backup {volume}")
+
+
+def test_forget_protects_the_backup_of_the_guest_once_although_the_answer_is_lost(tmp_path):
+    with adopted(tmp_path, "erp-app", "dns", keeps=True) as site, failing_actions():
         last = back_up(site)
         site.do(f"guest {VMID} reuse crm by budi@pve", wait_s=90)
         back_up(site)
         assert last in site.type("qlop forget erp-app --dry-run")
         assert not protected(site)
+        site.do("fault lose-answer route='PUT */content/*'")
 
         site.type("qlop forget erp-app --yes")
+        site.sleep_through(600)
 
-        assert (site.exit_code, protected(site)) == (0, [last])
+        assert (protected(site), entries(site, last)) == ([last], 1)
+        assert "failed" not in site.type("qlop history")
+
+        site.in_api("PUT", f"/nodes/pve1/storage/nas/content/{last}", protected="0")
+        site.sleep_through(900)
+        assert not protected(site)
+
+
+def test_backup_is_protected_only_when_the_removal_is_pushed(tmp_path):
+    with adopted(tmp_path, "erp-app", "dns") as site:
+        last = back_up(site)
+        site.in_gui("erp-app", "POST", "/status/stop")
+        site.in_gui("erp-app", "DELETE")
+        site.sleep_through(60)
+
+        site.manifest("erp-app").unlink()
+        site.sleep_through(120)
+        assert not protected(site)
+
+        site.push("Remove erp-app")
+        site.sleep_through(120)
+        assert (protected(site), entries(site, last)) == ([last], 1)
 
 
 def test_forget_protects_the_backup_of_a_guest_that_is_a_template_now(tmp_path):
@@ -50,12 +77,13 @@ def test_forget_protects_the_backup_of_a_guest_that_is_a_template_now(tmp_path):
         site.sleep_through(60)
 
         site.type("qlop forget erp-app --yes")
+        site.sleep_through(120)
 
         assert protected(site) == [last]
 
 
-def test_page_shows_the_command_after_a_refusal_and_the_status_warns_until_it_is_run(tmp_path):
-    with adopted(tmp_path, "erp-app", "dns", keeps=True) as site:
+def test_page_shows_the_command_and_after_a_refusal_the_status_warns_until_it_is_run(tmp_path):
+    with adopted(tmp_path, "erp-app", "dns", keeps=True) as site, failing_actions():
         limit_protections(site, 1)
         older = back_up(site, protected="1")
         last = back_up(site)
@@ -65,7 +93,7 @@ def test_page_shows_the_command_after_a_refusal_and_the_status_warns_until_it_is
         site.sleep_through(700)
 
         assert (bool(done["commit"]), protected(site)) == (True, [older])
-        (command,) = re.findall("`(pvesh .+?)`", done["next_step"])
+        (command,) = re.findall("`(pvesh .+?)`", " ".join(done["notes"]))
         status = " ".join(site.type("qlop status --all").split())
         assert WARNING in status
         assert command in status

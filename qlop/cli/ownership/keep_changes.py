@@ -1,6 +1,5 @@
 """Keep the changes of several guests: through the daemon, or else in the person's own files."""
 
-import asyncio
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import cached_property, partial
@@ -15,7 +14,6 @@ from qlop.cli.ownership.daemon_edits import DaemonEdits
 from qlop.cli.ownership.keep_options import KeepOptions
 from qlop.cli.printing import terminal
 from qlop.cli.printing.terminal import CommandError
-from qlop.daemon.wiring.reading import open_api
 from qlop.model.desired.offer import Offer, as_seen, not_deleted, version_of
 from qlop.model.desired.patch import Patch, Wishes
 from qlop.model.ids import GuestName
@@ -23,9 +21,9 @@ from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.text.json_value import Plain
 from qlop.prediction.preview import problem_of
 from qlop.sources import tree_process
-from qlop.write_back.keep import choice, forgotten_guest
+from qlop.write_back.keep import choice
 from qlop.write_back.keep.deleted_guest import removal_for
-from qlop.write_back.keep.edited_guest import DeletedGuest, deleted_guest
+from qlop.write_back.keep.edited_guest import deleted_guest
 from qlop.write_back.keep.live_guest import live_guest
 from qlop.write_back.keep.patch import patch_for
 
@@ -68,15 +66,7 @@ class _OwnFiles:
         patch = as_seen(patch, seen)
         if write and patch.diff:
             import_changes.replace_file(self.root, tree, patch.file, patch.content)
-        if deleted and write:
-            patch = asyncio.run(self._protected(patch, deleted))
-        elif deleted:
-            patch = forgotten_guest.announced(patch, deleted)
         return Offer(patch=patch, is_removal=deleted is not None)
-
-    async def _protected(self, patch: Patch, guest: DeletedGuest) -> Patch:
-        with open_api(self.settings, None) as api:
-            return await forgotten_guest.protected(api, patch, guest)
 
     def forget(self, name: GuestName, *, seen: str = "") -> Offer:
         if deleted_guest(self._inputs, self._plan, name) is None:

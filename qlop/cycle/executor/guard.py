@@ -19,6 +19,7 @@ from qlop.model.action.action import (
     DestroyGuest,
     GuestAction,
     MoveDisk,
+    ProtectBackup,
     RestoreGuest,
     StartGuest,
 )
@@ -60,6 +61,8 @@ async def reason_not_to_send(api: PveApi, planned: Planned) -> str:
         return await _change_of_remains(api, action)
     if isinstance(action, Creation) or relies_on_digest(planned):
         return ""
+    if isinstance(action, ProtectBackup) and precondition is None:
+        return ""  # Its guest was deleted.
     assert precondition is not None, f"{planned.id} does not say which guest it changes"
     try:
         change = await _guest_change(api, action, precondition)

@@ -17,6 +17,7 @@ from datetime import datetime
 from qlop.cycle.planner import (
     adopt_guest,
     existing_guest,
+    forgotten_guest,
     guest_bugs,
     held_starts,
     leaving,
@@ -360,6 +361,7 @@ def _plan_guests(builder: PlanBuilder) -> None:
     # If a new one has its VMID or address, ask before its shutdown.
     rename_check.hold_renamed(builder)
     last_backup.plan_last_backups(builder)
+    forgotten_guest.plan_protections(builder)
     plan_copies.plan_copies(builder)
     # Busy and unreadable guests need a verdict too, even if no manifest names them.
     in_flight.hold_rest(builder)

@@ -6,9 +6,9 @@ from qlop.cycle.safety.features.drain import moves_included_guest
 from qlop.cycle.safety.features.restore_tests import removes_remains
 from qlop.cycle.safety.finding import broken
 from qlop.cycle.safety.identity.identity import only_marks
-from qlop.cycle.safety.managed_guests import known_config
+from qlop.cycle.safety.managed_guests import known_config, remembered_guests
 from qlop.model.action import expect
-from qlop.model.action.action import ConfigureGuest, Creation, MigrateGuest
+from qlop.model.action.action import ConfigureGuest, Creation, MigrateGuest, ProtectBackup
 from qlop.model.guest.guest import MigrationMode
 from qlop.model.guest.owner_mark import OWN_TAG, OwnerMark, is_ours, parse_mark, strip_mark
 from qlop.model.ids import VmId
@@ -62,7 +62,7 @@ def _needs_no_owner_mark(
     inputs: PlanInput, planned: PlannedAction, config: GuestConfig | None
 ) -> bool:
     """Return whether an action is one of the few that may touch a guest without a valid mark."""
-    if removes_remains(inputs, planned):
+    if removes_remains(inputs, planned) or _protects_last_backup(inputs, planned):
         return True
     if config is None:
         return False
@@ -71,6 +71,15 @@ def _needs_no_owner_mark(
     if only_marks(inputs, planned, config):
         return True
     return moves_included_guest(inputs, planned, config)
+
+
+def _protects_last_backup(inputs: PlanInput, planned: PlannedAction) -> bool:
+    """Return whether an action only protects a backup of a former guest of its replica."""
+    action = planned.action
+    if not isinstance(action, ProtectBackup) or not action.protected or planned.precondition:
+        return False
+    former = {(guest.replica, guest.vmid) for guest in remembered_guests(inputs)}
+    return ((planned.service, planned.index), action.vmid) in former
 
 
 def _adopts(inputs: PlanInput, planned: PlannedAction, config: GuestConfig) -> bool:

@@ -10,7 +10,7 @@ from qlop.model.desired.offer import Consent
 from qlop.model.ids import OrderId, VmId
 from qlop.model.messages.command_error import CommandError
 from qlop.model.orders.orders import Head, Order
-from qlop.ports import Clock, PveApi
+from qlop.ports import Clock
 from qlop.reporting.audit_trail.writer import Trail
 from qlop.reporting.telemetry.clock import SystemIds
 from qlop.write_back.keep.keeper import Keeper
@@ -37,12 +37,7 @@ def requests_for(
             "edit-requested", {"subject": name, "by": consent.by, "reason": consent.reason}
         )
 
-    def api() -> PveApi:
-        parts = components()
-        assert parts is not None, "a cycle has reported the guest"
-        return parts.api
-
-    return Requests(keeper=keeper, look=look, on_consent=record, api=api)
+    return Requests(keeper=keeper, look=look, on_consent=record)
 
 
 def ownership_for(

@@ -210,7 +210,7 @@ class ProposedAction:
     """An action on a guest that a rule proposes. It has no id and no place in the order yet.
 
     ``impact`` is the worst impact of the action and its changes. ``precondition`` is None only if
-    the action creates a guest. ``queues`` are the queues of storages that the action uses, in
+    the guest is new or deleted. ``queues`` are the queues of storages that the action uses, in
     addition to those in ``traits``.
     """
 

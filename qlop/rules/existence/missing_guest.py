@@ -7,7 +7,7 @@ use the VMID that a restore needs, and let the retention delete the good backups
 from qlop.model.archives.archives import disabled_text
 from qlop.model.desired.state import DesiredGuest, ExistingSource
 from qlop.model.guest.guest import GuestKind
-from qlop.model.ids import VmId
+from qlop.model.ids import ReplicaId, VmId
 from qlop.model.messages.remedy import Remedy, command
 from qlop.model.observed.last_known import KnownGuest, VanishedGuest
 from qlop.model.observed.state import Observed, ObservedBackup, ObservedGuest
@@ -158,15 +158,15 @@ def _with_forget(builder: PlanBuilder, want: DesiredGuest, ways_back: str) -> st
 
 def ask_for_last_backup(builder: PlanBuilder, want: DesiredGuest) -> None:
     """Let the observer read the backup that ``qlop forget`` would protect."""
-    if guest := last_record(builder, want):
+    if guest := last_record(builder, want.replica):
         backup_protection.last_backup(builder, guest)
 
 
-def last_record(builder: PlanBuilder, want: DesiredGuest) -> KnownGuest | None:
+def last_record(builder: PlanBuilder, replica: ReplicaId) -> KnownGuest | None:
     """Return what the journal has of a guest that was deleted, or is a template now."""
-    if template := builder.ownership.owned.get(want.replica):
-        return builder.inputs.history.last_known.get(template.vmid)
-    gone = last_seen.vanished(builder).get(want.replica)
+    if guest := builder.ownership.owned.get(replica):
+        return builder.inputs.history.last_known.get(guest.vmid) if guest.template else None
+    gone = last_seen.vanished(builder).get(replica)
     return gone.guest if gone else None
 
 

@@ -24,7 +24,6 @@ from qlop.rules.data.backup_jobs import known_jobs
 from qlop.rules.existence import last_seen
 from qlop.rules.existence.own_backups import OwnBackups
 from qlop.rules.new_vmid import successions
-from qlop.rules.ownership.marks import config_of
 from qlop.rules.removal import backup_protection
 
 
@@ -91,7 +90,7 @@ def _of_forgotten(builder: PlanBuilder, guest: KnownGuest) -> Iterator[Finding]:
     if other is None:
         return
     pruning = _pruning_jobs(builder, other, guest.kind)
-    if not pruning or config_of(other).hardware_id == guest.hardware_id:
+    if not pruning or backup_protection.may_exist(builder, guest):
         return
     backup = backup_protection.last_backup(builder, guest)
     if backup is None or backup.is_protected or backup.storage not in pruning:

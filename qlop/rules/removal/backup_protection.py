@@ -1,4 +1,4 @@
-"""Protect the last backup of a removed guest, before it is destroyed or forgotten.
+"""Protect the last backup of a removed guest.
 
 PVE gives the free VMID to the next guest, whose retention then deletes the old backups. The
 protection needs the same privileges as the list of backups (``check_volume_access`` in
@@ -18,7 +18,7 @@ from qlop.model.ids import GuestName, NodeName, ReplicaId, VmId
 from qlop.model.messages.remedy import Command, Remedy, command
 from qlop.model.observed.last_known import KnownGuest
 from qlop.model.observed.state import GuestConfig, ObservedBackup, ObservedGuest
-from qlop.model.plan.plan import ProposedAction
+from qlop.model.plan.plan import Precondition, ProposedAction
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Unknown
 from qlop.model.verdict import Held, Hold
@@ -50,17 +50,10 @@ def plan_protection(
     temporary = builder.inputs.history.protected_backups.get(replica, frozenset())
     if backup is None or (backup.is_protected and backup.volume not in temporary):
         return Proposal()
-    step = ProposedAction(
-        action=ProtectBackup(
-            **on_guest(name, guest), volume=backup.volume, holder=backup.node, protected=True
-        ),
-        reason="it is the last backup of a removed guest. To free it, open the backups of storage"
-        f" {backup.storage} in PVE, choose Change Protection, and then Remove",
-        impact=Impact.NONE,
-        precondition=precondition_of(config_of(guest)),
-        expects=expect.PROTECTED.of("lasting"),
-        prepares=True,
+    action = ProtectBackup(
+        **on_guest(name, guest), volume=backup.volume, holder=backup.node, protected=True
     )
+    step = lasting_step(action, backup, precondition_of(config_of(guest)))
     if held := builder.backoff_hold(action_id(step.action)):
         remedy = (
             f"Protect {backup.volume} in PVE or on the backup server. If the storage limits the"
@@ -69,6 +62,31 @@ def plan_protection(
         )
         return Proposal(held=replace(held, message=f"{_KEPT} {held.message}", remedy=remedy))
     return Proposal(steps=(step,))
+
+
+def lasting_step(
+    action: ProtectBackup, backup: ObservedBackup, precondition: Precondition | None
+) -> ProposedAction:
+    """Return the step that protects a last backup. A deleted guest has no ``precondition``."""
+    return ProposedAction(
+        action=action,
+        reason="it is the last backup of a removed guest. To free it, open the backups of storage"
+        f" {backup.storage} in PVE, choose Change Protection, and then Remove",
+        impact=Impact.NONE,
+        precondition=precondition,
+        expects=expect.PROTECTED.of("lasting"),
+        prepares=True,
+    )
+
+
+def may_exist(builder: PlanBuilder, guest: KnownGuest) -> bool:
+    """Return whether a lost guest may only lack its owner mark, or be on an offline node."""
+    listed = builder.inputs.observed.guests.get(guest.vmid)
+    if listed is None or listed.template:
+        return False
+    if not isinstance(listed.config, Known):
+        return True
+    return listed.config.value.hardware_id == guest.hardware_id
 
 
 def last_backup(builder: PlanBuilder, guest: KnownGuest) -> ObservedBackup | None:

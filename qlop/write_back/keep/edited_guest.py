@@ -2,11 +2,10 @@
 
 from collections.abc import Iterator
 
-from qlop.model.action.action import ProtectBackup
 from qlop.model.cluster.cluster_object import is_ours
 from qlop.model.desired.state import DesiredGuest, DesiredService
 from qlop.model.ids import GuestName, VmId
-from qlop.model.observed.last_known import KnownGuest
+from qlop.model.messages.remedy import Remedy
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Known
 from qlop.model.value_class import value_class
@@ -38,9 +37,7 @@ class DeletedGuest:
     obstacle: str
     is_template: bool = False
     chores: tuple[str, ...] = ()
-    """What a deletion without *Purge* has left in PVE, and backups that qlop can't read."""
-    protection: ProtectBackup | None = None
-    """The protection that its last backup still needs."""
+    """What a deletion without *Purge* has left in PVE, and what its last backup needs."""
 
 
 EditedGuest = LiveGuest | DeletedGuest | NewGuest
@@ -53,34 +50,30 @@ def deleted_guest(inputs: PlanInput, plan: Plan, name: GuestName) -> DeletedGues
     if want is None or held is None or held.reason not in {Hold.MISSING, Hold.IS_TEMPLATE}:
         return None
     builder = PlanBuilder(inputs)
-    guest = missing_guest.last_record(builder, want)
-    chores = list(_chores(builder, want))
-    if guest is not None and (doubt := backup_protection.doubt(builder, guest)):
-        chores.append(doubt)
     return DeletedGuest(
         name=name,
         service=inputs.desired.services[want.service],
         is_template=missing_guest.as_template(builder, want) is not None,
         facts=held.message,
         obstacle=missing_guest.why_manifest_stays(builder, want),
-        chores=tuple(chores),
-        protection=_protection(builder, name, guest) if guest else None,
+        chores=(*_chores(builder, want), *_backup_notes(builder, want)),
     )
 
 
-def _protection(builder: PlanBuilder, name: GuestName, guest: KnownGuest) -> ProtectBackup | None:
+def _backup_notes(builder: PlanBuilder, want: DesiredGuest) -> Iterator[str]:
+    guest = missing_guest.last_record(builder, want.replica)
+    if guest is None:
+        return
+    if doubt := backup_protection.doubt(builder, guest):
+        yield doubt
     backup = backup_protection.last_backup(builder, guest)
-    if backup is None or backup.is_protected:
-        return None
-    return ProtectBackup(
-        subject=name,
-        vmid=guest.vmid,
-        kind=guest.kind,
-        node=backup.node,
-        volume=backup.volume,
-        holder=backup.node,
-        protected=True,
-    )
+    if backup is not None and not backup.is_protected:
+        yield Remedy(
+            f"When the daemon sees this edit, it protects the last backup, {backup.volume}. If it"
+            " is stopped or only watches, run as root on a node: ",
+            backup_protection.protecting(backup.node, backup.volume),
+            ".",
+        )
 
 
 def _chores(builder: PlanBuilder, want: DesiredGuest) -> Iterator[str]:

@@ -12,8 +12,7 @@ from qlop.model.ids import GuestName, VmId
 from qlop.model.messages.command_error import CommandError
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.value_class import value_class
-from qlop.ports import PveApi
-from qlop.write_back.keep import choice, forgotten_guest
+from qlop.write_back.keep import choice
 from qlop.write_back.keep.edited_guest import DeletedGuest, NewGuest, deleted_guest
 from qlop.write_back.keep.keeper import Keeper, unwritten
 
@@ -26,7 +25,6 @@ class Requests:
     look: Callable[[Collection[VmId]], Awaitable[None]]
     """Waits for a cycle that has read these guests again."""
     on_consent: Callable[[str, Consent], None]
-    api: Callable[[], PveApi]
 
     @property
     def refusal(self) -> str:
@@ -83,12 +81,7 @@ class Requests:
             await self.look(())  # Somebody may have begun a restore during the question.
         how = "made a template" if guest.is_template else "deleted"
         purpose = Purpose(topic=guest.service.name, kind=Kind.REMOVE, subject=guest.name)
-        offer = await self._write(purpose, make, f"remove the manifest, {how} in PVE", consent)
-        if consent is None:
-            patch = forgotten_guest.announced(offer.patch, guest, can_write=not offer.refusal)
-        else:
-            patch = await forgotten_guest.protected(self.api(), offer.patch, guest)
-        return replace(offer, patch=patch)
+        return await self._write(purpose, make, f"remove the manifest, {how} in PVE", consent)
 
     async def _write(
         self,

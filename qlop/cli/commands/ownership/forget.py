@@ -25,7 +25,7 @@ def forget(
 ) -> int:
     """Say that guests were deleted on purpose, and remove their manifests. The backups stay.
 
-    qlop protects the last backup, because the job of the next guest with the VMID would delete it.
+    The daemon then protects the last backup, so that the job of the next guest can't delete it.
 
     With the setting `keep.write`, the daemon commits the removal. Otherwise the command edits your
     own files. To stop managing a guest that still exists, use `qlop release`.
