@@ -14,4 +14,5 @@ script:
           networks:
             - {bridge: vmbr0, vlan: 20, address: 10.0.20.12/24, gateway: 10.0.20.1}
           cloudInit: {user: admin}
+  - {at: 100, order: approve portal 1h}
 until: converged
