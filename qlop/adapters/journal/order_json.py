@@ -41,7 +41,10 @@ Release 1.6 would apply another rule at the end of the snapshot, and suspend gue
 """
 
 FORMAT_KEPT_DISKS = 4
-"""The format of a swap that moves disks. Release 2.0 would give the guest empty ones."""
+"""The format of a swap that moves disks, and of a recurring acceptance.
+
+Release 2.0 would give the guest empty disks, and end the acceptance with the next recovery.
+"""
 
 _KINDS_BY_NAME = {name.value: kind for kind, name in KINDS.items()}
 
@@ -57,12 +60,16 @@ def encode(order: Order) -> str:
     if isinstance(order, Silence):
         # They follow from a later order, and from the cluster.
         del fields["was_revoked"], fields["is_vmid_reused"]
+    if isinstance(order, Accept) and not order.is_recurring:
+        del fields["is_recurring"]  # Its format has no such key.
     head = {"format": _format_of(order), "order": KINDS[type(order)].value}
     return to_line(head | fields)
 
 
 def _format_of(order: Order) -> int:
     if isinstance(order, Restore) and order.kept:
+        return FORMAT_KEPT_DISKS
+    if isinstance(order, Accept) and order.is_recurring:
         return FORMAT_KEPT_DISKS
     if isinstance(order, KeepSnapshot) and order.at_end is not None:
         return FORMAT_AT_END

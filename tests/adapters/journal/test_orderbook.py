@@ -16,6 +16,7 @@ from qlop.model.ids import ActionId, OrderId, ServiceName, VmId
 from qlop.model.orders.active_orders import Orders, fold, in_force
 from qlop.model.orders.orders import (
     EVERYTHING,
+    Accept,
     Acknowledge,
     Adopt,
     Approve,
@@ -291,6 +292,15 @@ def test_journal_is_not_accepted_as_order_book(tmp_path: Path) -> None:
     with pytest.raises(PortError, match="not an order book"):
         book.orders()
     book.close()
+
+
+def test_only_a_recurring_acceptance_needs_the_newest_format() -> None:
+    once = Accept(id=OrderId("o"), at=AT, by="ani", reason="", until=UNTIL, subject="a", risk="b")
+    recurring = replace(once, is_recurring=True)
+
+    assert order_json.encode(once).startswith('{"format":1,')
+    assert order_json.encode(recurring).startswith('{"format":4,')
+    assert order_json.decode(order_json.encode(recurring)) == recurring
 
 
 def test_unchanged_book_costs_one_query_and_a_new_order_is_seen(tmp_path: Path) -> None:
