@@ -67,3 +67,39 @@ def test_disconnect_is_asked_about_and_not_restored_from_a_later_backup(tmp_path
 
         (restored,) = running(site, name)
         assert "link_down=1" not in restored.config["net0"]
+
+
+@pytest.mark.parametrize("keeps", [True, False], ids=["keep", "no-keep"])
+def test_disconnect_that_has_ended_does_not_return_with_a_backup(tmp_path, keeps):
+    with adopted(tmp_path, "erp-app", "wiki", keeps=keeps) as site:
+        site.wait(60)
+        nics = {name: site.guest(name).config["net0"] for name in ("erp-app", "wiki")}
+        for name, nic in nics.items():
+            disconnect(site, name)
+            site.type(f"qlop backup {name} --storage nas --wait")
+            site.in_gui(name, "PUT", "/config", net0=nic)
+        site.sleep_through(100)
+
+        site.type("qlop restore wiki --swap --yes")
+        site.do("guest 104 delete", wait_s=60)
+        site.type("qlop restore erp-app --yes --wait")
+
+        for name, nic in nics.items():
+            (restored,) = running(site, name)
+            assert sorted(restored.config["net0"].split(",")) == sorted(nic.split(","))
+
+
+def test_restore_does_not_connect_a_guest_that_people_have_left_disconnected(tmp_path):
+    with adopted(tmp_path, "erp-app", "wiki") as site:
+        for name in ("erp-app", "wiki"):
+            disconnect(site, name)
+            site.type(f"qlop backup {name} --storage nas --wait")
+        site.sleep_through(100)
+
+        site.type("qlop restore wiki --swap --yes")
+        site.do("guest 104 delete", wait_s=60)
+        site.type("qlop restore erp-app --yes --wait")
+
+        for name in ("erp-app", "wiki"):
+            (restored,) = running(site, name)
+            assert "link_down=1" in restored.config["net0"]

@@ -182,6 +182,8 @@ class BackupSource:
     """A person has said that the data fits on thin storages, whatever the sizes of the disks."""
     keeps: tuple[str, ...] = ()
     """The slots that get the disks of the replaced guest, instead of those in the backup."""
+    connects: tuple[str, ...] = ()
+    """The NICs that lose the *Disconnect* of the backup."""
 
 
 class WhenMissing(Enum):

@@ -14,6 +14,7 @@ from qlop.model.guest.option import render_properties
 from qlop.model.guest.owner_mark import OPEN_HARDWARE_ID, derived_mac, derived_uuid
 from qlop.model.guest.source_file import OCI
 from qlop.model.ids import ClusterName, VmId
+from qlop.model.observed.last_known import KnownGuest
 from qlop.model.observed.state import BackupContent
 from qlop.model.value_class import value_class
 from qlop.model.verdict import Held
@@ -48,12 +49,13 @@ def hardware_id(restored: RestoredGuest) -> str:
 
 def options(restored: RestoredGuest) -> Mapping[str, str]:
     """Return the options that replace those in the backup, without the notes."""
+    found = _connected_networks(restored)
     if restored.identity is Identity.SAME:
         is_complete = restored.guest.kind is GuestKind.CONTAINER or bool(
             restored.content.config.hardware_id
         )
-        return {} if is_complete else {"smbios1": _smbios(restored)}
-    found = {"onboot": "0"}
+        return found if is_complete else {**found, "smbios1": _smbios(restored)}
+    found["onboot"] = "0"
     if kept_slots(restored.guest) and restored.content.config.options.get("protection") == "1":
         found["protection"] = "0"  # Otherwise PVE refuses to exchange its disks.
     if restored.guest.kind is GuestKind.VM:
@@ -68,6 +70,35 @@ def options(restored: RestoredGuest) -> Mapping[str, str]:
 def kept_slots(want: DesiredGuest) -> tuple[str, ...]:
     """Return the slots in which a restored guest gets the disks of the guest that it replaces."""
     return want.source.keeps if isinstance(want.source, BackupSource) else ()
+
+
+def to_connect(
+    want: DesiredGuest, content: BackupContent | Held, last: KnownGuest | None
+) -> tuple[str, ...]:
+    """Return the NICs with *Disconnect* in a backup that nobody wants disconnected now.
+
+    Without ``byHand: keep``, a manifest need not name a lasting *Disconnect*, so ``last`` counts too.
+    """
+    if isinstance(content, Held):
+        return ()
+    declared = {nic.slot for nic in want.nics if nic.properties.get("link_down") == "1"}
+    macs = set()
+    if last is not None and last.hardware is not None and not want.change_policy.keeps_by_hand:
+        macs = {address for address, _, _ in last.hardware.disconnected}
+    return tuple(
+        slot
+        for slot, nic in sorted(content.config.nics.items())
+        if nic.properties.get("link_down") == "1" and slot not in declared and nic.mac not in macs
+    )
+
+
+def _connected_networks(restored: RestoredGuest) -> dict[str, str]:
+    source, networks = restored.guest.source, {}
+    for slot in source.connects if isinstance(source, BackupSource) else ():
+        nic = restored.content.config.nics[slot]
+        properties = {key: value for key, value in nic.properties.items() if key != "link_down"}
+        networks[slot] = nic_text(restored.guest.kind, nic.mac, properties)
+    return networks
 
 
 def _uuid(restored: RestoredGuest) -> str:

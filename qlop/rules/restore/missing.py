@@ -123,6 +123,7 @@ def _restore(
         build=""
         if isinstance(want.source, ExistingSource)
         else restored_options.kept_build(want, content),
+        connects=restored_options.to_connect(want, content, known),
     )
     guest = replace(want, source=source, kind=content.kind)
     vmid = _vmid(builder, guest, last_vmid)

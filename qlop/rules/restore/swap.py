@@ -38,6 +38,7 @@ def with_ordered_backup(
 def with_backup(builder: PlanBuilder, want: DesiredGuest, order: Restore) -> DesiredGuest:
     """Return the desired guest as a swap would build it."""
     content = content_of(builder, order.volume)
+    last = builder.inputs.history.last_known.get(order.replaces) if order.replaces else None
     source = BackupSource(
         volume=order.volume,
         storage=StorageId(order.storage) if order.storage else None,
@@ -46,6 +47,7 @@ def with_backup(builder: PlanBuilder, want: DesiredGuest, order: Restore) -> Des
         replaces=order.replaces,
         ignores_disk_size=bool(order.ignores_disk_size),
         keeps=order.kept or (),
+        connects=restored_options.to_connect(want, content, last),
     )
     if source.build.endswith(OLD_IMAGE):
         want = environment.left_out(want)
