@@ -88,3 +88,15 @@ def test_deleted_guest_comes_back_under_a_new_vmid(tmp_path, name, backup):
         status = " ".join(site.type("qlop status").split())
         assert "have not followed" not in status
         assert saved.volid not in status
+
+
+def test_guest_on_a_dead_node_has_not_lost_its_vmid(tmp_path):
+    with adopted(tmp_path, "erp-app") as site:
+        site.as_root("pveum user add budi@pve")
+        site.as_root("pveum acl modify /vms/104 --users budi@pve --roles PVEVMUser")
+        site.do("node pve2 down", wait_s=150)
+
+        plan = " ".join(site.type("qlop restore --node pve2 --dry-run").split())
+
+        assert "another guest's" not in plan
+        assert "budi@pve has the role PVEVMUser on /vms/104" in plan

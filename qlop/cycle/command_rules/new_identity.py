@@ -39,7 +39,7 @@ def other_vmid(inputs: PlanInput, want: DesiredGuest, new: VmId | None) -> list[
 
 def reference_lines(want: DesiredGuest, old: VmId, texts: Sequence[str]) -> list[Line]:
     """Return the references to the VMID ``old`` under a title, if it has any."""
-    title = f"These refer to VMID {old}, and not to the next guest of {want.name}:"
+    title = f"{want.name} will no longer have VMID {old}. This affects:"
     return [line(Span(title, Tone.WARN)), *(line(f"  {text}") for text in texts)] if texts else []
 
 

@@ -41,7 +41,7 @@ class References:
 
     def before(self, *, with_jobs: bool = True) -> tuple[str, ...]:
         """Ask for the facts, and return a text for each reference and each unknown kind."""
-        if successions.is_reused(self._builder, self._want.replica, self._old):
+        if successions.is_lost(self._builder, self._want.replica, self._old):
             text = f"VMID {self._old} is another guest's now, and keeps its jobs and permissions."
             return (text, *self._ha())
         self._builder.ask(JOBS.joined(Questions(permissions=True, replication=True)))
@@ -60,7 +60,9 @@ class References:
         if self._guest is None or not isinstance(self._guest.config, Known):
             return
         found = detection.watch(self._builder, self._want, self._guest)
-        if changes := [*restored.undecided(self._want, found)]:
+        olds = self._builder.ownership.predecessors.get(self._want.replica, ())
+        is_undo = any(old.vmid == self._new for old in olds)
+        if not is_undo and (changes := [*restored.undecided(self._want, found)]):
             yield (
                 f"{by_hand_text.changed(found, changes)}. A restored guest keeps these settings,"
                 " and qlop asks again. Its secrets are those of the backup. To keep"

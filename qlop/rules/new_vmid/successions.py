@@ -9,7 +9,7 @@ from qlop.model.messages.remedy import Command
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.relocation import relocations
-from qlop.model.reading import Unknown
+from qlop.model.reading import Known, Unknown
 from qlop.model.value_class import value_class
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.new_vmid.foreign_jobs import enabled_jobs
@@ -95,10 +95,16 @@ def is_reused(builder: PlanBuilder, replica: ReplicaId, vmid: VmId) -> bool:
     return vmid in builder.inputs.observed.guests and builder.replicas.get(vmid) != replica
 
 
+def is_lost(builder: PlanBuilder, replica: ReplicaId, vmid: VmId) -> bool:
+    """Return whether a VMID is provably another guest's. An unread guest may be of this replica."""
+    guests = builder.inputs.observed.guests
+    return is_reused(builder, replica, vmid) and isinstance(guests[vmid].config, Known)
+
+
 def lost_vmid(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> VmId | None:
     """Return the VMID that a guest had before this one, if another guest has it now."""
     for before in mark_of(guest).line[-2:-1]:
-        if is_reused(builder, want.replica, before.vmid):
+        if is_lost(builder, want.replica, before.vmid):
             return before.vmid
     return None
 

@@ -13,7 +13,7 @@ from tests.cycle.command_rules.sites import LOST, MAIL, WEB, site
 def test_references_are_named_only_for_another_vmid():
     source = site(b.guest())
 
-    assert "refer to VMID 10000" in plain(new_identity.other_vmid(source, WEB, 101))
+    assert "no longer have VMID 10000" in plain(new_identity.other_vmid(source, WEB, 101))
     assert new_identity.other_vmid(source, WEB, 10000) == []
 
 

@@ -134,7 +134,9 @@ def test_swap_names_a_change_by_hand_and_its_undo_does_not_lose_it(tmp_path):
     site.configure(10000, tags="qlop;a;b")
 
     assert "keeps these settings, and qlop asks again" in site.qlop(f"{SWAP} --dry-run", 2)
-    site.qlop(SWAP, None), site.qlop(UNDO, None), site.qlop("apply", None)
+    site.qlop(SWAP, None)
+    assert "those of the backup" not in site.qlop(UNDO, None)
+    site.qlop("apply", None)
 
     assert "tags: [a, b]" in site.qlop("keep db --undone --dry-run", None)
 
