@@ -32,7 +32,9 @@ def test_swap_that_is_cancelled_after_the_move_returns_the_disk(tmp_path):
         assert disk.running() is disk.original
         assert disk.is_in(disk.original)
         assert disk.original.config["onboot"] == "1"
-        assert "ONLY COPY" not in site.type("qlop status --all")
+        status = site.type("qlop status --all")
+        assert "ONLY COPY" not in status
+        assert "Stopped, and no backup" not in status
 
 
 def test_snapshots_keep_a_disk_in_its_guest_until_they_are_deleted(tmp_path):
@@ -57,6 +59,24 @@ def test_snapshots_keep_a_disk_in_its_guest_until_they_are_deleted(tmp_path):
         in_gui(site, restored, "DELETE", "/snapshot/after")
         site.wait(60)
         assert "scsi1 returns to guest 105" in disk.undo()
+        assert disk.is_in(disk.running())
+
+
+def test_refusal_names_the_schedule_that_would_take_a_snapshot_again(tmp_path):
+    with adopted(tmp_path, "files") as site:
+        disk = DataDisk(site, "files", "scsi1")
+        site.add("files", "snapshots: {schedule: '01:05'}")
+        site.sleep_through(400)
+        assert "Remove snapshots.schedule from the manifest" in disk.swap(MOVE, fails=True)
+
+        site.revert()
+        site.wait(60)
+        assert "from the manifest" not in disk.swap(MOVE, fails=True)
+        for snapshot in [*disk.original.snapshots]:
+            site.in_gui("files", "DELETE", f"/snapshot/{snapshot}")
+            site.wait(60)
+
+        assert "done: " in disk.swap(MOVE)
         assert disk.is_in(disk.running())
 
 

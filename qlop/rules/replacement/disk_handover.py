@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from qlop.model.action.action import ReassignDisk
+from qlop.model.desired.state import Snapshots
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import GuestName, VmId
@@ -35,10 +36,8 @@ def obstacle(builder: PlanBuilder, guest: ObservedGuest, slot: str) -> Obstacle 
     have = config_of(guest)
     disk = have.disks[slot]
     if snapshot := have.options.get("parent"):
-        return Obstacle(
-            f"guest {guest.vmid} has snapshots (the last one is {snapshot})",
-            "Delete these snapshots, and remove snapshots.keep from the manifest until then.",
-        )
+        why = f"guest {guest.vmid} has snapshots (the last one is {snapshot})"
+        return Obstacle(why, _way_without_snapshots(builder, guest))
     if slot in have.pending:
         # The pending value would stay with the old guest, and name a volume that it no longer has.
         remedy = "Reboot the guest first, or revert that change in PVE."
@@ -58,6 +57,23 @@ def obstacle(builder: PlanBuilder, guest: ObservedGuest, slot: str) -> Obstacle 
     if not storage.shared and moved_guest.start_hold(builder, guest):
         return Obstacle(f"its volume is not on {guest.node}")
     return None
+
+
+def _way_without_snapshots(builder: PlanBuilder, guest: ObservedGuest) -> str:
+    """Return how to delete the snapshots of a guest, so that qlop does not take them again."""
+    replica = builder.replicas.get(guest.vmid)
+    snapshots = builder.wanted[replica].snapshots if replica in builder.wanted else Snapshots()
+    keys = []
+    if snapshots.keep:
+        keys.append("snapshots.keep")
+    if snapshots.schedule:
+        keys.append("snapshots.schedule")
+    if not keys:
+        return "Delete these snapshots."
+    return (
+        f"Remove {' and '.join(keys)} from the manifest until the disk has moved."
+        " Then delete these snapshots."
+    )
 
 
 def protected(guest: ObservedGuest) -> Obstacle:

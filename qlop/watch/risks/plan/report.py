@@ -1,7 +1,7 @@
 """Make the report of risks, for a site with or without manifests."""
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 
@@ -23,6 +23,8 @@ from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.site_restore import Rehearsal
 from qlop.model.reading import Known
 from qlop.model.status.status import Status, SubjectStatus
+from qlop.rules.builder.plan_facts import PlanFacts
+from qlop.rules.ownership.lineage import was_used
 from qlop.watch.risks.plan import downtime, promises
 from qlop.watch.risks.plan.data_loss import DataCheck
 from qlop.watch.risks.plan.findings import Findings
@@ -83,6 +85,7 @@ def report_of(
     data = DataCheck(found, inputs, facts, judged, memory)
     exempt = _needing_no_backup(inputs.desired, status.subjects if status else (), others)
     backed_up = sum(data.add(one) for one in running if one.vmid not in exempt)
+    unasked = {*down, *exempt, *_discarded(inputs)}
     for guest in guests:
         if not observed.is_online(guest.node):
             message, remedy = f"Not checked, {guest.node} is offline", f"Bring {guest.node} back."
@@ -90,7 +93,7 @@ def report_of(
         elif guest.power is Power.UNKNOWN or not isinstance(guest.config, Known):
             message = "State or configuration could not be read"
             found.add(guest, RiskKind.UNREAD, message, "Run `qlop doctor`.")
-        elif guest.power is Power.STOPPED and guest.vmid not in down and guest.vmid not in exempt:
+        elif guest.power is Power.STOPPED and guest.vmid not in unasked:
             data.add_stopped(guest)
     data.finish()
     downtime.add_starts(found, running)
@@ -143,6 +146,14 @@ def _needing_no_backup(
         for one in subjects
         if one.vmid and one.vmid not in unmanaged and one.service in services
     }
+
+
+def _discarded(inputs: PlanInput) -> Iterator[VmId]:
+    """Yield the guests of cancelled swaps and replacements. They have no data of their own."""
+    for generations in PlanFacts(inputs).ownership.generations.values():
+        for guest in generations.predecessors:
+            if not was_used(guest, generations.lineage):
+                yield guest.vmid
 
 
 def _helpers(desired: Desired, managed: Mapping[VmId, GuestName]) -> set[VmId]:
