@@ -86,6 +86,7 @@ def test_copy_that_never_passes_is_told_once_and_can_be_accepted(tmp_path):
         assert (first["result"], protected(site)) == ("not-verified", set())
         (message,) = site.told(NOT_VERIFIED)
         assert "qlop accept unifi restore-test-not-verified" in " ".join(message.split())
+        assert "may be damaged" in " ".join(message.split())
         assert not site.told("@restore-test")
 
         site.type("qlop accept unifi restore-test-not-verified -r 'needs its database'")
@@ -107,3 +108,7 @@ def test_missing_privilege_on_the_runner_is_named(tmp_path):
 
         assert "VM.GuestAgent.Unrestricted" in message
         assert "Write it as `address`" not in message
+        status = " ".join(site.type("qlop status --all").split())
+        assert NOT_VERIFIED in status
+        assert "may be damaged" not in status
+        assert "says nothing about the backup" in status
