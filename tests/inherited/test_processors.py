@@ -13,6 +13,8 @@ pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(300)]  # E
 APP = "erp-app"
 OLD = ["avx", "avx2"]
 OTHER_FIRMWARE = ["monitor", "smx", "pti", "hwp", "flush_l1d"]
+SHARED_DISK = "nas:20,format=qcow2"
+MODE = "ha-manager crm-command node-maintenance"
 
 
 def with_host(name=APP, config=None, **lacks):
@@ -79,3 +81,43 @@ def test_failback_to_a_lesser_processor_is_a_restart_and_asks(tmp_path):
 
         assert "WITH A RESTART" in said
         assert (works_on(site, "intranet"), site.exit_code) == ("pve2", 0), said
+
+
+def with_own_ha(**lacks):
+    """Return the site with two VMs in the team's own PVE HA on pve1. pacs has the type ``host``."""
+    spec = changed(changed(part("pacs", "files"), "pacs", cpu="host"), "files", scsi0=SHARED_DISK)
+    nodes = [replace(node, cpu_lacks=lacks.get(node.name, ())) for node in spec.nodes]
+    return replace(spec, nodes=nodes, guests=[replace(guest, ha=True) for guest in spec.guests])
+
+
+def test_maintenance_mode_ends_only_after_the_shutdown_of_a_vm_that_would_crash(tmp_path):
+    with adopted(tmp_path, spec=with_own_ha(pve1=OLD)) as site:
+        said = flat(site.type("qlop drain pve1 --yes"))
+        assert f"{MODE} enable pve1" in said
+        site.as_root(f"{MODE} enable pve1", wait_s=200)
+
+        said = flat(site.type("qlop revoke pve1"))
+
+        assert MODE not in said
+        assert "Shut pacs down in PVE first." in said
+        site.in_gui("pacs", "POST", "/status/shutdown")
+        site.sleep_through(120)
+        assert f"{MODE} disable pve1" in flat(site.type("qlop revoke pve1"))
+        site.as_root(f"{MODE} disable pve1", wait_s=200)
+        site.sleep_through(300)
+        site.in_gui("pacs", "POST", "/status/start")
+        site.sleep_through(120)
+        assert (works_on(site, "pacs"), works_on(site, "files")) == ("pve1", "pve1")
+
+
+def test_way_back_asks_only_about_the_restart_that_is_new(tmp_path):
+    spec = changed(part(APP, "print"), APP, cpu="host")
+    with adopted(tmp_path, spec=replace(spec, nodes=with_host(pve2=OLD).nodes)) as site:
+        said = flat(site.type("qlop drain pve2", "yes"))
+        assert f"{APP} can return only with a restart" in said
+
+        said = flat(site.type("qlop revoke pve2", "yes"))
+
+        question = said.partition("need your approval")[2].partition("Type yes")[0]
+        assert (APP in question, "print" in question) == (True, False)
+        assert (works_on(site), works_on(site, "print")) == ("pve2", "pve2")

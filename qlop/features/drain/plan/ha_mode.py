@@ -5,9 +5,10 @@ allowed for each of them. qlop ends only a mode that it has enabled itself.
 """
 
 from collections.abc import Sequence
+from dataclasses import replace
 from datetime import timedelta
 
-from qlop.features.drain.plan import targets
+from qlop.features.drain.plan import obstacles, targets
 from qlop.features.drain.plan.move import Move, blocked, is_starting, mode_command, waiting
 from qlop.model.action.action import EditObject
 from qlop.model.action.action_id import action_id
@@ -38,7 +39,7 @@ def plan_mode(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> He
 
     ``moves`` are the guests that PVE HA would move.
     """
-    if refusal := _newer_data_hold(builder, node):
+    if refusal := _refusal(builder, node, moves):
         for move in moves:
             if move.held is None:
                 move.held = _moved_alone(builder.inputs, move, refusal)
@@ -52,12 +53,34 @@ def plan_mode(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> He
     return held
 
 
-def _newer_data_hold(builder: PlanBuilder, node: NodeName) -> Held | None:
-    """Return why nobody may switch the mode: PVE HA could move a guest onto its old disks."""
-    inputs = builder.inputs
+def _refusal(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> Held | None:
+    """Return why nobody may switch the mode, neither qlop nor a person."""
     enables = node in builder.capacity.drained
     if enables == builder.capacity.node(node).maintenance:
         return None
+    of_processor = _forbid_lesser_processors(builder, moves, ENABLE if enables else DISABLE)
+    return _newer_data_hold(builder.inputs, node, enables=enables) or of_processor
+
+
+def _forbid_lesser_processors(
+    builder: PlanBuilder, moves: Sequence[Move], mode: str
+) -> Held | None:
+    """Return that the switch could crash a VM. Each VM that can't move live gets this message."""
+    refusal = None
+    for move in moves:
+        if why := obstacles.lesser_ha_choice(builder, move):
+            refusal = blocked(
+                f"Do not {mode} the maintenance mode of PVE HA. It may move {move.title} live,"
+                f" but {why}.",
+                f"Shut {move.title} down in PVE first. Start it again when it has moved.",
+            )
+            if move.held is not None and move.not_live:
+                move.held = replace(move.held, message=refusal.message)
+    return refusal
+
+
+def _newer_data_hold(inputs: PlanInput, node: NodeName, *, enables: bool) -> Held | None:
+    """Return that PVE HA could move a guest onto its old disks."""
     for guest, old_node in newer_data.endangered_by_mode(inputs, node, enables=enables):
         remedy = newer_data.way_to_give_up(inputs, guest)
         if not enables and (step := newer_data.no_failback(inputs.observed, guest)):

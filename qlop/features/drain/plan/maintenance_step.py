@@ -21,7 +21,6 @@ from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.verdict import Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.changes import ways_to_move
-from qlop.rules.changes.ways_to_move import Processor
 from qlop.rules.placement import search
 from qlop.rules.placement.search import Demand
 
@@ -62,7 +61,7 @@ def step_of(inputs: PlanInput, plan: Plan, node: NodeName) -> MaintenanceStep:
         runs_qlop=any(move.runs_qlop for move in moves),
         obstacles=obstacles,
         targets=planned,
-        restarted_back=_restarted_back(PlanBuilder(inputs), moves),
+        restarted_back=frozenset(move.guest.vmid for move in moves if move.is_restarted_back),
         warnings=(
             *(f"{one.message} {one.remedy}" for one in at_risk),
             *filter(None, [quorum.qdevice_note(node, inputs.observed)]),
@@ -70,17 +69,6 @@ def step_of(inputs: PlanInput, plan: Plan, node: NodeName) -> MaintenanceStep:
         ),
         without_spare=lacking if needs_spare else (),
     )
-
-
-def _restarted_back(builder: PlanBuilder, moves: Sequence[Move]) -> frozenset[VmId]:
-    """Return the VMs that leave live, and get processor flags that their own node lacks."""
-    vmids = set()
-    for move in moves:
-        if move.target is None or move.in_flight or move.not_live:
-            continue
-        if ways_to_move.processor_on(builder, move.guest, move.target) is Processor.GREATER:
-            vmids.add(move.guest.vmid)
-    return frozenset(vmids)
 
 
 def _only_node(node: NodeName) -> str:

@@ -40,6 +40,8 @@ class Move:
     check: MigrationCheck = field(default_factory=MigrationCheck)
     not_live: str = ""
     """Why a running guest must be shut down before it can move."""
+    is_restarted_back: bool = False
+    """The VM leaves live, and gets processor flags that its own node lacks."""
     start: PlannedAction | None = None
     """The start of a guest that was shut down for this move. It has passed the gates."""
     is_recovery: bool = False

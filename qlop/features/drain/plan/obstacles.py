@@ -19,6 +19,7 @@ from qlop.rules import stranded_actions
 from qlop.rules.builder.guest_errors import GUEST_HOLD
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.changes import migration, power, replication_targets, ways_to_move
+from qlop.rules.changes.ways_to_move import Processor
 from qlop.rules.config import device_check
 from qlop.rules.ownership import marks, ownership
 from qlop.rules.ownership.marks import config_of
@@ -78,26 +79,33 @@ def examine(builder: PlanBuilder, moves: Sequence[Move]) -> None:
 def examine_target(builder: PlanBuilder, move: Move, target: NodeName) -> None:
     """Make a restart of a live move to a lesser processor, or hold the move."""
     move.not_live = move.not_live or ways_to_move.why_not_live_to(builder, move.guest, target)
+    if move.mode is MigrationMode.ONLINE and not move.is_return:
+        processor = ways_to_move.processor_on(builder, move.guest, target)
+        move.is_restarted_back = processor is Processor.GREATER
     move.held = _interruption_hold(builder, move)
-    if move.held is None and move.is_moved_by_ha:
-        move.held = _ha_choice_hold(builder, move, target)
+    if move.held is None and move.is_moved_by_ha and (why := lesser_ha_choice(builder, move)):
+        move.held = blocked(
+            f"PVE HA may move the guest live, but {why}.",
+            f"Run on any node: `ha-manager migrate {power.ha_id(move.guest)} {target}`.",
+        )
 
 
-def _ha_choice_hold(builder: PlanBuilder, move: Move, target: NodeName) -> Held | None:
-    """Return that PVE HA may choose a lesser processor. It compares none."""
+def lesser_ha_choice(builder: PlanBuilder, move: Move) -> str:
+    """Return which flags a VM lacks on a node that PVE HA may choose. It compares no processors."""
     guest = move.guest
-    rule = move.check.rule
-    priorities = builder.inputs.observed.node_limits.priorities.get(guest.vmid, {})
-    for node in sorted(builder.inputs.observed.nodes):
-        if not builder.inputs.observed.is_online(node) or (rule and not rule.allows(node)):
+    observed = builder.inputs.observed
+    if not isinstance(guest.config, Known):
+        return ""
+    rule = move.check.rule or observed.node_limits.strict.get(guest.vmid)
+    priorities = observed.node_limits.priorities.get(guest.vmid, {})
+    lowest = priorities.get(move.target, -1) if move.target else -1
+    for node in [move.drain] if move.is_return else sorted(observed.nodes):
+        if not observed.is_online(node) or (rule and not rule.allows(node)):
             continue
         why = ways_to_move.why_not_live_to(builder, guest, node)
-        if why and priorities.get(node, -1) >= priorities.get(target, -1):
-            return blocked(
-                f"PVE HA may move the guest live to {node}, but {why}.",
-                f"Run on any node: `ha-manager migrate {power.ha_id(guest)} {target}`.",
-            )
-    return None
+        if why and priorities.get(node, -1) >= lowest:
+            return why
+    return ""
 
 
 def cluster_hold(builder: PlanBuilder) -> Held | None:

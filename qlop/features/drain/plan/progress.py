@@ -1,6 +1,6 @@
 """Report the state of each node in maintenance, with the expected time."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 
 from qlop.features.drain.plan import homes, quorum
@@ -8,16 +8,18 @@ from qlop.features.drain.plan.move import Move, is_starting, waiting
 from qlop.model.features.drain import BY_MANIFEST, DrainState, GuestMove, MoveState, NodeDrain
 from qlop.model.guest.guest import Power
 from qlop.model.hold_table import Waiter, is_awaited_by
-from qlop.model.ids import NodeName
+from qlop.model.ids import NodeName, VmId
 from qlop.model.observed.ceph import PLUGINS
 from qlop.model.plan.plan import (
     PlanInput,
 )
 from qlop.model.plan.questions import Questions
+from qlop.model.reading import Known
 from qlop.model.units import MIB
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.decisions import REPLAN_AFTER
 from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.changes import ways_to_move
 
 SETUP_S = 10
 BYTES_PER_S = 50 * MIB
@@ -88,7 +90,7 @@ def _drain(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> NodeD
         if inputs.observed.is_online(node):
             risks_quorum = bool(quorum.against_reboot(node, inputs.observed))
     if state is DrainState.DRAINED:
-        notes = [homes.runner_note(builder, node), warning]
+        notes = [homes.runner_note(builder, node), warning, *_restarts_back(builder, node, own)]
         if has_ceph_storage(inputs):
             notes.append("Ceph must be healthy before a reboot: `ceph status`.")
         warning = " ".join(note for note in notes if note)
@@ -105,6 +107,15 @@ def _drain(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> NodeD
         has_ceph=has_ceph_storage(inputs),
         has_left=not (guests or node in inputs.observed.nodes or inputs.observed.skipped),
     )
+
+
+def _restarts_back(builder: PlanBuilder, node: NodeName, away: Iterable[VmId]) -> Iterator[str]:
+    """Yield a sentence for each VM that has left, and can't return live."""
+    for guest in filter(None, map(builder.inputs.observed.guests.get, sorted(away))):
+        if not isinstance(guest.config, Known):
+            continue
+        if why := ways_to_move.why_not_live_to(builder, guest, node):
+            yield f"{guest.name} can return only with a restart, because {why}."
 
 
 def _state(
@@ -155,6 +166,9 @@ def _guest(builder: PlanBuilder, move: Move) -> GuestMove:
         )
     elif held is None or _ends_by_itself(builder, move, held):
         state = MoveState.WAITING
+    message = held.message if held is not None else ""
+    if move.is_restarted_back:
+        message += f" Its way back needs a restart, because {move.drain} has a lesser processor."
     return GuestMove(
         name=move.title,
         vmid=move.guest.vmid,
@@ -163,7 +177,7 @@ def _guest(builder: PlanBuilder, move: Move) -> GuestMove:
         mode=move.mode,
         target=move.target if move.in_flight or not move.is_moved_by_ha else None,
         copy_bytes=move.copy_bytes(builder.inputs.observed),
-        message=held.message if held is not None else "",
+        message=message.strip(),
         remedy=held.remedy if held is not None and state is MoveState.BLOCKED else "",
         hold=held.reason if held is not None else None,
         approval=held.approval if held is not None and not held.needs_force else "",

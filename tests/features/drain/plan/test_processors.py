@@ -171,3 +171,41 @@ def test_maintenance_shows_and_covers_a_restart_on_the_way_back(others, is_resta
     assert step.has_shown(back) is (others != NEW)
     assert not step.has_shown(replace(back, pending_digest="new"))
     assert step.has_shown(replace(back, target=b.PVE2)) is (others == OLD)
+
+
+@pytest.mark.parametrize("has_node_ssh", [False, True])
+@pytest.mark.parametrize(
+    ("flags", "lock"),
+    [((NEW, OLD, OLD), ""), ((NEW, OLD, NEW), ""), ((NEW, OLD, NEW), "backup")],
+    ids=["no-node-suits", "one-node-suits", "held-for-another-reason"],
+)
+def test_other_guest_of_pve_ha_leaves_without_the_mode(flags, lock, has_node_ssh):
+    guests = (vm(guest=ours(ha_state="started", lock=lock)), ours("db", 10001, ha_state="started"))
+
+    plan = audited(replace(with_flags(cluster(*guests), *flags), has_node_ssh=has_node_ssh))
+
+    endangered, other = plan.drains[0].guests
+    assert not plan.on_objects
+    assert "Do not enable the maintenance mode" in other.message
+    assert "ha-manager migrate vm:10001" in other.remedy
+    assert "node-maintenance" not in endangered.remedy
+    assert ("Do not enable" in endangered.message) is (flags[2] == OLD)
+
+
+def test_locked_vm_that_its_rule_keeps_from_a_lesser_processor_does_not_forbid_the_mode():
+    guests = (
+        vm(guest=ours(ha_state="started", lock="backup")),
+        ours("db", 10001, ha_state="started"),
+    )
+    limits = NodeLimits(strict={WEB: StrictRule(name="r", nodes=frozenset({b.PVE1, b.PVE3}))})
+
+    plan = audited(seen(with_flags(cluster(*guests), NEW, OLD, NEW), node_limits=limits))
+
+    assert "Do not enable" not in plan.drains[0].guests[1].message
+
+
+@pytest.mark.parametrize(("others", "is_told"), [(NEW, False), (NEWEST, True), (OLD, False)])
+def test_drain_tells_of_a_restart_on_the_way_back(others, is_told):
+    (move,) = audited(with_flags(cluster(vm()), NEW, others, others)).drains[0].guests
+
+    assert ("Its way back needs a restart" in move.message) is is_told

@@ -117,7 +117,7 @@ class Consent:
         is_new = not all(map(self._covers, waiting.values()))
         may_ask = self.may_ask and not is_silent
         if is_new and may_ask and tty.can_ask():
-            self._ask(moves)
+            self._ask([move for move in moves if not self._covers(move)])
             return True  # The answer can take long, so the status is read again.
         for action, guest in waiting.items():
             step = guest.vmid, action_name(action).word
