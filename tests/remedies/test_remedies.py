@@ -456,6 +456,8 @@ ON_THE_INHERITED_SITE = (
     "gates/guest_copies: qlop approve",
     "healing/ordered_restarts: qlop restart",
     "protections/checks/services: ha-manager crm-command",
+    "replacement/unsaved_disks: commands",
+    "replacement/unsaved_disks: qlop restore",
     "rollback/late_rollback: commands",
     "rollback/lost_volumes: commands",
     "rollback/obstacles: commands",

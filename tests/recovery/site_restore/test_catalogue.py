@@ -144,9 +144,14 @@ async def test_backup_is_found_although_another_guest_has_its_vmid():
     site.add_backups(old.backups())
     site.do("guest 9000 clone 10000")
 
-    row = rows(await site.plan(Wishes()))["db"]
+    other = site.cluster.world.guests[10000]
 
-    assert (row.backup, row.hold) == (volume, Hold.NOT_OURS)
+    row = rows(await site.restore(Wishes()))["db"]
+
+    assert (row.backup, row.hold) == (volume, None)
+    guests = site.cluster.world.guests
+    assert guests[10000] is other
+    assert [vmid for vmid, guest in guests.items() if guest.config.get("hostname") == "db"] == [10001]
 
 
 async def test_backups_without_a_manifest_are_listed_with_the_rename():

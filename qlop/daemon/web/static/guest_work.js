@@ -60,7 +60,7 @@ function questions(step) {
       ${spanChoice(t("Keep it for"))}
       <label>${t("At the end")}<select name="at_end"><option value="delete">${t("Delete the snapshot")}</option><option value="ask">${t("Ask me")}</option></select></label>
       <label>${t("Suspend changes")}<select name="suspend"><option value="">${t("Do not suspend")}</option>${[1, 4, 8, 24, 72].map(hours)}</select></label>
-      <p class="minor">${t("qlop does not change, start or heal this guest for the chosen time. The guest itself is not paused.")}</p>
+      <p class="minor">${t("qlop does not change, start or heal this guest for the chosen time. The guest itself is not paused. Its backups go on while it runs. qlop makes its own once a day at most.")}</p>
     `}
     <p class="minor">${t("The order is recorded under the name {name}.", { name: state.caller.name })}</p>
   `;
