@@ -32,6 +32,7 @@ from qlop.rules.existence import last_seen, own_backups
 from qlop.rules.ownership.catalogue import summary
 from qlop.rules.ownership.marks import config_of, mark_of
 from qlop.rules.ownership.ownership import previous, unread_hold
+from qlop.rules.removal import only_copies
 from qlop.rules.replacement import replace_guest, returning_disks, unsaved_disks
 from qlop.rules.restore import swap, undo
 
@@ -310,6 +311,21 @@ def new_node_text(seen: CycleResult, want: DesiredGuest, order: Restore) -> str:
     builder = PlanBuilder(seen.inputs)
     guest = guest_in_use.existing(seen, want)
     return replace_guest.new_node_text(builder, swap.with_backup(builder, want, order), guest)
+
+
+def earlier_data_text(seen: CycleResult, want: DesiredGuest) -> str:
+    """Return the warning if a further swap puts data out of the reach of an undo, else nothing."""
+    assert seen.inputs is not None, "the cluster was read"
+    builder = PlanBuilder(seen.inputs)
+    older = previous(builder.ownership, want.replica)
+    if older is None or not may_return_to(mark_of(older)):
+        return ""
+    if warning := only_copies.warning(builder, older):
+        return (
+            f"{warning}After this swap, qlop can't return to that guest. If you need its data,"
+            f" first run `qlop restore {want.name} --undo`."
+        )
+    return ""
 
 
 def make_copy(

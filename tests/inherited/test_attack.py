@@ -64,9 +64,11 @@ def test_disconnect_is_asked_about_and_not_restored_from_a_later_backup(tmp_path
 
         site.type(f"qlop backup {name} --storage nas --wait")
         site.type(f"qlop restore {name} --swap --yes --wait")
+        site.wait(60)
 
         (restored,) = running(site, name)
         assert "link_down=1" not in restored.config["net0"]
+        assert "linkDown" not in site.type("qlop status")
 
 
 @pytest.mark.parametrize("keeps", [True, False], ids=["keep", "no-keep"])

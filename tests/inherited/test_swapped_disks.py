@@ -4,6 +4,7 @@ import re
 from dataclasses import replace
 
 import pytest
+from structlog.testing import capture_logs
 
 from tests.inherited.site import adopted, part
 from tests.laws.incidents.swaps import DataDisk, in_gui, offered
@@ -78,6 +79,33 @@ def test_refusal_names_the_schedule_that_would_take_a_snapshot_again(tmp_path):
 
         assert "done: " in disk.swap(MOVE)
         assert disk.is_in(disk.running())
+
+
+def test_second_swap_names_the_data_that_the_first_one_has_left_behind(tmp_path):
+    with adopted(tmp_path, "files") as site:
+        disk = DataDisk(site, "files", "scsi1")
+        assert "ONLY COPY" not in disk.swap(EMPTY)
+
+        question = disk.swap(fails=True)
+
+        assert "Guest 105 has the ONLY COPY of scsi1. After this swap" in question
+        assert "first run `qlop restore files --undo`" in question
+
+
+def test_undo_whose_move_fails_advises_no_further_undo(tmp_path):
+    with adopted(tmp_path, "files") as site:
+        disk = DataDisk(site, "files", "scsi1")
+        disk.swap(MOVE)
+        site.do("fault 5xx route='POST */move_disk' times=all")
+        with capture_logs() as log:
+            site.type("qlop restore files --undo --yes --no-wait")
+            site.sleep_through(100)
+            shown = " ".join(site.type("qlop explain files").split())
+            site.stop_daemon()
+
+        assert {line["verb"] for line in log if line["log_level"] == "error"} == {"hand-over"}
+        assert "tries again" in shown
+        assert "To return to guest 10000" not in shown
 
 
 def test_protection_in_the_backup_does_not_keep_the_volume_from_the_restored_container(tmp_path):

@@ -93,7 +93,8 @@ def to_connect(
 
 
 def _connected_networks(restored: RestoredGuest) -> dict[str, str]:
-    source, networks = restored.guest.source, {}
+    source = restored.guest.source
+    networks = {}
     for slot in source.connects if isinstance(source, BackupSource) else ():
         nic = restored.content.config.nics[slot]
         properties = {key: value for key, value in nic.properties.items() if key != "link_down"}

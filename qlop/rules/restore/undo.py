@@ -117,6 +117,8 @@ def recommend_undo(builder: PlanBuilder) -> None:
         old = previous(builder.ownership, replica)
         if want is None or guest is None or old is None or moved_guest.start_hold(builder, old):
             continue
+        if returning_disks.slots(guest, old):
+            continue  # No undo begins before these disks are back.
         held = builder.verdicts[want.name].verdict
         is_down = want.power is Power.RUNNING and guest.power is Power.STOPPED
         is_swapped = is_restored(mark_of(old).next_build)

@@ -293,6 +293,8 @@ def _order_for_swap(
     order, question = restore_orders.with_disk_choice(
         cycle, want, order, moves=asked.moves_disks, empties=asked.empties_disks
     )
+    if earlier := restore_orders.earlier_data_text(cycle, want):
+        terminal.show_on_stderr([line(Span(earlier, Tone.WARN))])
     if question is not None:
         if not asked.is_dry_run:
             raise CommandError(f"{question.message} Nothing was changed.", question.remedy)
