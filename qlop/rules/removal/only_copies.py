@@ -48,4 +48,10 @@ def _saved(builder: PlanBuilder, guest: ObservedGuest) -> set[str]:
         return set(have.disks)
     if content.config.hardware_id != have.hardware_id:
         return set()  # An earlier guest had the same VMID.
-    return content.config.disks.keys() - content.left_out
+    saved = content.config.disks.keys() - content.left_out
+    for slot in saved & have.disks.keys():
+        then, now = content.config.disks[slot], have.disks[slot]
+        # A move to another storage renames a volume, and keeps its data.
+        if then.storage == now.storage and then.volume != now.volume:
+            saved.remove(slot)
+    return saved
