@@ -113,7 +113,8 @@ def test_removed_guest_asks_until_it_is_retired_and_can_then_be_deleted(tmp_path
         == "The guest was removed from the manifests. It is retired, and stays stopped."
     )
     assert held.remedy == (
-        "To delete it with its disks, open guest 10000 in PVE and choose More > Remove. To use it"
+        "Guest 10000 has the ONLY COPY of scsi0, scsi1."  # Its first backup is not due yet.
+        " To delete it with its disks, open guest 10000 in PVE and choose More > Remove. To use it"
         " again, put its manifest back."
     )
     assert {need_in(cycle.status, one) for one in cycle.status.everything} == {Need.INFO}
