@@ -26,15 +26,20 @@ class StartAdvice:
     def __init__(self, inputs: PlanInput) -> None:
         self._inputs = inputs
 
-    def start_remedy(self, vmid: VmId, steps: str, down: Container[VmId] = ()) -> str:
+    def start_remedy(
+        self, vmid: VmId, steps: str, down: Container[VmId] = (), own: Container[VmId] = ()
+    ) -> str:
         """Return the steps that start a guest. If that has a risk, the risk and the choice come first.
 
         People are told to start the guests in ``down`` too, so these count like running ones.
+        qlop itself keeps the guests in ``own`` off.
         """
         guest = self._inputs.observed.guests.get(vmid)
         if guest is None or has_warning(steps):
             return steps
-        risk = self._beside_copy(guest, down) or self._replaced(guest) or self._old_disks(guest)
+        risk = (
+            self._beside_copy(guest, down, own) or self._replaced(guest) or self._old_disks(guest)
+        )
         if not risk:
             return steps
         return Remedy("Do not start it yet. ", risk, " Only then: ", steps, warns=True)
@@ -43,12 +48,14 @@ class StartAdvice:
     def _twins(self) -> Twins:
         return Twins(self._inputs)
 
-    def _beside_copy(self, guest: ObservedGuest, down: Container[VmId]) -> str:
+    def _beside_copy(
+        self, guest: ObservedGuest, down: Container[VmId], own: Container[VmId]
+    ) -> str:
         """Return the risk that a twin, or another guest with its address, is in use."""
         rivals = [
             (other, likeness)
             for other, likeness in self._twins.met_at_start(guest)
-            if self._state_text(other, down)
+            if other.vmid not in own and self._state_text(other, down)
         ]
         if not rivals:
             return ""

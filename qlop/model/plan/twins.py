@@ -111,7 +111,7 @@ class Twins:
             for other in self._by_use.get(use, ()):
                 if met.get(other.vmid) is not Likeness.MAC:
                     met[other.vmid] = _likeness_of(use)
-        for other in self._past_twins(guest):
+        for other in (*self._past_twins(guest), *self._inherited_twins(guest)):
             met.setdefault(other.vmid, Likeness.ADDRESS)
         for other in self._namesakes(guest):
             if self._has_address(guest) and self._has_address(other):
@@ -129,17 +129,20 @@ class Twins:
         """
         running = (other for other in self._namesakes(guest) if other.power is Power.RUNNING)
         copies = [other for other in running if self._uses(guest) & self._uses(other)]
-        past = self._past_twins(guest)
+        past = (*self._past_twins(guest), *self._inherited_twins(guest))
         return copies + [other for other in past if not self._is_accepted(guest, other)]
 
     def remembered(self) -> dict[VmId, dict[VmId, SharedAddresses]]:
-        """Return the next ``past_twins``. A pair stays until both run with different addresses."""
+        """Return the next ``past_twins``. A pair stays until both run with different addresses.
+
+        A guest also remembers a deleted twin, because a restore may bring that one back.
+        """
         guests = self._inputs.observed.guests
         present = {vmid: self._present_uses(guest) for vmid, guest in guests.items()}
         twins: dict[VmId, dict[VmId, SharedAddresses]] = {}
         for vmid, others in self._inputs.past_twins.items():
-            for twin in others.keys() & guests.keys():
-                if not (present.get(vmid) and present[twin]):
+            for twin in others:
+                if not (present.get(vmid) and present.get(twin)):
                     twins.setdefault(vmid, {})[twin] = others[twin]
         for use, together in self._with_same_use(present):
             addresses = frozenset(address for address, _ in use)
@@ -270,9 +273,38 @@ class Twins:
                 continue  # It was deleted. A new guest may have its VMID.
             if self._fixed_beside(guest, shared.addresses) != shared.fixed:
                 continue
-            uses = product(self._uses(guest), self._present_uses(other) or self._uses(other))
-            if any(_still_shared(ours, theirs, shared.addresses) for ours, theirs in uses):
+            if self._still_has(other, self._uses(guest), shared):
                 yield other
+
+    def _inherited_twins(self, guest: ObservedGuest) -> Iterator[ObservedGuest]:
+        """Yield the past twins of the guests that a restored one continues. It has no report yet."""
+        past = self._inputs.past_twins
+        guests = self._inputs.observed.guests
+        for earlier, vmid in product(self._continued(guest), sorted(past.keys() & guests.keys())):
+            if shared := past[vmid].get(earlier):
+                if self._still_has(guests[vmid], self._expected(guest, shared), shared):
+                    yield guests[vmid]
+
+    def _continued(self, guest: ObservedGuest) -> set[VmId]:
+        """Return the VMIDs of a guest and of those before it, from its restore until it runs."""
+        records = self._inputs.history.last_known
+        known = records.get(guest.vmid)
+        if known is None or not known.unstarted_backup:
+            return set()
+        mark = guest.config.value.mark if isinstance(guest.config, Known) else None
+        deleted = {turn.vmid for turn in mark.line} if mark else set()
+        return deleted | {vmid for vmid in records if records[vmid].replica == known.replica}
+
+    def _expected(self, guest: ObservedGuest, shared: SharedAddresses) -> set[_Use]:
+        """Return the addresses of a restored guest: the shared ones, unless PVE gives it others."""
+        fixed = self._fixed_addresses(guest)
+        networks = {network for _, network in self._connections(guest)}
+        networks -= {network for ip, network in chain.from_iterable(fixed) if ":" not in ip}
+        return fixed | {frozenset(product(shared.addresses, [network])) for network in networks}
+
+    def _still_has(self, twin: ObservedGuest, uses: set[_Use], shared: SharedAddresses) -> bool:
+        pairs = product(uses, self._present_uses(twin) or self._uses(twin))
+        return any(_still_shared(ours, theirs, shared.addresses) for ours, theirs in pairs)
 
     def _fixed_beside(self, guest: ObservedGuest, addresses: frozenset[str]) -> frozenset[str]:
         """Return the fixed addresses of a guest in the networks in which it has ``addresses``."""
@@ -282,8 +314,9 @@ class Twins:
         return frozenset(address for address, network in fixed if network in networks)
 
     def _is_accepted(self, first: ObservedGuest, second: ObservedGuest) -> bool:
-        pair = {str(first.vmid), str(second.vmid)}
-        return any(pair.issubset(order.other_names) for order in self._acceptances)
+        pairs = [{str(vmid), str(second.vmid)} for vmid in (first.vmid, *self._continued(first))]
+        accepted = (order.other_names for order in self._acceptances)
+        return any(pair.issubset(names) for pair, names in product(pairs, accepted))
 
     @cached_property
     def _acceptances(self) -> list[Accept]:

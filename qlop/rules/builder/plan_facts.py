@@ -1,6 +1,6 @@
 """Index the input of a plan. No rule changes these facts, so their order does not matter here."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Container, Mapping
 from datetime import datetime
 from functools import cached_property, wraps
 from typing import cast
@@ -79,9 +79,9 @@ class PlanFacts:
         is_predecessor = any(guest.vmid == intended.vmid for guest in predecessors)
         return is_predecessor and intended.subject.endswith(f"@{intended.vmid}")
 
-    def start_remedy(self, guest: ObservedGuest, steps: str) -> str:
+    def start_remedy(self, guest: ObservedGuest, steps: str, own: Container[VmId] = ()) -> str:
         """Return the steps with which a person starts a guest, after any risk of that start."""
-        return self._starts.start_remedy(guest.vmid, steps)
+        return self._starts.start_remedy(guest.vmid, steps, own=own)
 
     @cached_property
     def _starts(self) -> StartAdvice:

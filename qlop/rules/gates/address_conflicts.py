@@ -148,10 +148,11 @@ def twin_hold(builder: PlanBuilder, replica: ReplicaId, guest: ObservedGuest) ->
             state = "is being started"
         if state:
             builder.ask(Questions(addresses=frozenset({other.vmid})))
+            own = {vmid for vmid, owner in builder.replicas.items() if owner == replica}
             return Held(
                 reason=Hold.ADDRESS_IN_USE,
                 message=f"Its address is also that of {guest_text(builder, other)}, which {state}.",
-                remedy=builder.start_remedy(guest, "qlop starts it."),
+                remedy=builder.start_remedy(guest, "qlop starts it.", own),
             )
     return None
 

@@ -144,3 +144,25 @@ def test_start_through_qlop_without_a_risk_is_still_advised(tmp_path):
 
         assert len(advice.follow_starts(site)) == 2
         assert all(site.guest(name).is_running for name in (VM, CONTAINER))
+
+
+@pytest.mark.parametrize("loss", ["", "crash", "delete"])
+def test_restored_guest_waits_for_the_twin_of_its_original(tmp_path, loss):
+    with adopted(tmp_path, VM) as site:
+        original = site.guest(VM)
+        advice.start_clone(site, original)
+        if loss:
+            site.do(f"guest {original.vmid} {loss}", wait_s=120)
+        if loss == "delete":
+            site.type(f"qlop not-ours {advice.COPY}", "y")
+
+        shown = site.type(f"qlop restore {VM} --yes" + ("" if loss == "delete" else " --swap"))
+        site.sleep_through(120)
+
+        guests = site.cluster.world.guests.values()
+        running = {guest.vmid for guest in guests if guest.is_running}
+        assert running == ({advice.COPY} if loss else {advice.COPY, original.vmid})
+        (way_to_stop,) = re.findall(r"`(qm set .*?)`", " ".join(shown.split()))
+        site.as_root(way_to_stop.replace(" && ", "\n"), original.node, wait_s=200)
+        assert [guest.config["name"] for guest in guests if guest.is_running] == [VM]
+        assert loss == "delete" or not original.is_running

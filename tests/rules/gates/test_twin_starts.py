@@ -8,9 +8,10 @@ import pytest
 from qlop.cycle.planner.planner import plan
 from qlop.model.action.action import RollbackSnapshot
 from qlop.model.desired.change_policy import RollbackMode
-from qlop.model.guest.guest import Power
+from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.observed.address_report import AddressReport, CardAddress
+from qlop.model.observed.last_known import KnownGuest
 from qlop.model.observed.usage import Usage
 from qlop.model.orders.active_orders import fold
 from qlop.model.orders.orders import Accept
@@ -155,6 +156,57 @@ STALE_FIXED = without_reports(seen(erp(ON, fixed=SHARED), [OTHER], clone(), [SHA
 )
 def test_guest_starts(inputs):
     assert "start" in planning.verbs(plan(inputs), "erp")
+
+
+def restored(inputs=HELD, *, vmid=10002, keeps_old=True, line="", backup="nas:b", **card):
+    """Return the twins of a guest that qlop has restored in place of erp."""
+    options = {"ipconfig0": card.pop("ipconfig0", {})}
+    config = b.config(b.mark("erp", vmid=vmid, line=line), options=options, nics=[b.nic(**card)])
+    new = b.guest(vmid, name="erp", power=OFF, config=config)
+    guests = dict(inputs.observed.guests)
+    if not keeps_old:
+        del guests[10001]
+        without = replace(inputs, observed=replace(inputs.observed, guests=guests))
+        inputs = replace(inputs, past_twins={140: Twins(without).remembered()[140]})
+    old = KnownGuest(vmid=10001, kind=GuestKind.VM, name="erp", node="pve1", replica=("erp", 1))
+    known = {10001: old} if keeps_old else {}
+    known[vmid] = replace(old, vmid=vmid, unstarted_backup=backup)
+    usage = Usage(addresses={140: inputs.observed.usage.addresses[140]})
+    observed = replace(inputs.observed, guests={**guests, vmid: new}, usage=usage)
+    history = replace(inputs.history, last_known=known)
+    twins = Twins(replace(inputs, observed=observed, history=history))
+    return {twin.vmid for twin in twins.holding_start(new)}
+
+
+@pytest.mark.parametrize(
+    "given",
+    [
+        pytest.param({}, id="swap"),
+        pytest.param({"vmid": 10001, "keeps_old": False}, id="deleted"),
+        pytest.param({"keeps_old": False, "line": "0:10001,1:10002"}, id="deleted-with-new-vmid"),
+        pytest.param({"ipconfig0": {"ip": f"{SHARED}/24"}}, id="fixed-address"),
+        pytest.param({"ipconfig0": {"ip6": "2001:db8::4/64"}}, id="fixed-ipv6-address"),
+    ],
+)
+def test_restored_guest_inherits_the_twin(given):
+    assert restored(**given) == {140}
+
+
+@pytest.mark.parametrize(
+    "given",
+    [
+        pytest.param({"vmid": 10001, "keeps_old": False, "backup": ""}, id="new-guest"),
+        pytest.param({"keeps_old": False}, id="other-guest"),
+        pytest.param({"inputs": accepted()}, id="accepted-pair"),
+        pytest.param({"inputs": after(theirs=[OTHER])}, id="clone-has-another-address"),
+        pytest.param({"inputs": after(after(None))}, id="address-that-the-other-got-later"),
+        pytest.param({"ipconfig0": {"ip": f"{OTHER}/24"}}, id="another-fixed-address"),
+        pytest.param({"tag": "99"}, id="another-vlan"),
+        pytest.param({"link_down": "1"}, id="disconnected"),
+    ],
+)
+def test_restored_guest_has_no_twin(given):
+    assert not restored(**given)
 
 
 def test_only_the_first_of_two_stopped_twins_starts():
