@@ -256,7 +256,9 @@ def record_of(
         disks = DiskData(builder, want).known(guest) if want and has_run else disks
     moved = relocation_of(builder.inputs, guest.vmid)
     root = guest.config.value.disks.get("rootfs")
-    is_still_off = replica is not None and guest.power in {Power.STOPPED, Power.UNKNOWN}
+    # PVE lists a stopped VM as running during its backup.
+    may_be_off = guest.power in {Power.STOPPED, Power.UNKNOWN} or guest.lock == "backup"
+    is_still_off = replica is not None and may_be_off
     return KnownGuest(
         vmid=guest.vmid,
         kind=guest.kind,

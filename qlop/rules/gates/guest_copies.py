@@ -30,6 +30,7 @@ from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.ownership.marks import config_of
 
 Chain = tuple[PlannedAction, ...]
+_JOBS_HINT = "Approve only if the copy may reach the servers there."
 
 
 def ask_before_starts(builder: PlanBuilder) -> None:
@@ -54,7 +55,7 @@ def ask_before_starts(builder: PlanBuilder) -> None:
 
 
 def ask_before_new_networks(builder: PlanBuilder) -> None:
-    """Hold each new network of a copy that has run and can't report its address."""
+    """Hold each new network in which a copy that has run would meet a relative."""
     for request in [*builder.awaiting_approval.values()]:
         if isinstance(request, PlannedAction) and (warning := _with_danger(builder, request)):
             builder.request(warning)
@@ -76,24 +77,29 @@ def _with_danger(builder: PlanBuilder, write: PlannedAction) -> PlannedAction | 
         return None
     if copies.is_unstarted(want, builder.inputs.history.last_known.get(guest.vmid)):
         return None  # Its first start asks.
-    if any(reports.claims(guest, observed)):
-        return None  # `reported_addresses` compares the address itself.
     have = guest.config.value
     before = planned_cards.after_writes(want, have, {})
     joined = {(card.slot, card.network) for card in before if card.is_connected}
     after = planned_cards.after_writes(want, have, writes_in((write,), guest.vmid))
     new = [card for card in after if (card.slot, card.network) not in joined]
+    if not new:
+        return None
     # The backup may be deleted by now, so the copy's own configuration stands in for it.
     unproven = [card for card in new if copies.keeps_address(want.kind, have, card)]
-    found = _clash(builder, want, None, unproven)
-    if found is None:
+    has_report = any(reports.claims(guest, observed))  # `reported_addresses` compares that.
+    if not has_report and (found := _clash(builder, want, None, unproven)):
+        danger = _danger(builder, *found)
+        hint = "Approve only if the copy has another address by now."
+    elif found := _beside_original(builder, want, new):
+        danger = _jobs_danger(*found)
+        hint = _JOBS_HINT
+    else:
         return None
-    card, other = found
     return replace(
         write,
-        reason=f"{write.reason}. Then {_danger(builder, card, other)}",
+        reason=f"{write.reason}. Then {danger}",
         impact=max(write.impact, Impact.DISCONNECT),
-        hints=(*write.hints, "Approve only if the copy has another address by now."),
+        hints=(*write.hints, hint),
         endangers_others=True,
     )
 
@@ -255,11 +261,17 @@ def _jobs_request(start: PlannedAction, card: PlannedCard, other: ObservedGuest)
     """Return the start of a copy that has an address of its own, with its danger."""
     return replace(
         start,
-        reason=f"the copy has the passwords and the scheduled jobs of {other.name or other.vmid},"
-        f" and both are on {network_text(card.network)}",
+        reason=_jobs_danger(card, other),
         impact=Impact.DISCONNECT,
-        hints=(f"Approve only if the copy may reach the servers there. {_elsewhere(card)}",),
+        hints=(f"{_JOBS_HINT} {_elsewhere(card)}",),
         endangers_others=True,
+    )
+
+
+def _jobs_danger(card: PlannedCard, other: ObservedGuest) -> str:
+    return (
+        f"the copy has the passwords and the scheduled jobs of {other.name or other.vmid},"
+        f" and both are on {network_text(card.network)}"
     )
 
 

@@ -7,9 +7,14 @@ import pytest
 from qlop.cli.order_options import parse_state
 from qlop.cycle.command_rules import approving
 from qlop.cycle.planner.planner import plan
+from qlop.model.action import expect
+from qlop.model.action.verb import Verb
 from qlop.model.desired.state import BackupSource, DesiredNic
 from qlop.model.guest.guest import Disk, GuestKind, Power
+from qlop.model.history.folds.fold import fold
+from qlop.model.observed.address_report import AddressReport, CardAddress
 from qlop.model.observed.state import BackupContent
+from qlop.model.observed.usage import Usage
 from qlop.model.reading import Known
 from qlop.model.verdict import Hold
 from qlop.reporting.render.plan import approval_document
@@ -130,11 +135,11 @@ def test_node_may_start_a_stopped_copy_only_in_another_network(tag, verbs):
     assert verbs or "onBoot: false" in planning.held(found, "staging").remedy
 
 
-def with_new_card(now, then):
+def with_new_card(now, then, **given):
     """Return a running copy without an agent, whose manifest changes its card."""
     card = DesiredNic(slot="net0", mac=None, properties={**b.nic().properties, **then})
     want = b.desired_guest("staging", source=BackupSource(volume=BACKUP), nics=(card,))
-    config = b.config(b.mark("staging", vmid=10001), nics=[b.nic(mac=MAC, **now)])
+    config = b.config(b.mark("staging", vmid=10001), nics=[b.nic(mac=MAC, **now)], **given)
     copy = b.guest(10001, name="staging", power=Power.RUNNING, config=config)
     return b.plan_input(b.desired(want), b.observed(copy, ERP))
 
@@ -149,6 +154,50 @@ def test_running_copy_asks_before_it_joins_its_original(now):
     assert request.endangers_others
     assert planning.verbs(plan(source), "staging") == ()
     assert planning.verbs(planning.audited(planning.approved(source)), "staging") == ("configure",)
+
+
+@pytest.mark.parametrize("now", [{"tag": "99"}, {"tag": "20", "link_down": "1"}])
+def test_copy_with_its_own_address_asks_before_it_joins_its_original(now):
+    options, then = OWN_ADDRESS, {"tag": "20", "link_down": "0"}
+    source = with_new_card(now, then, options=options, disks=[DRIVE])
+
+    (request,) = plan(source).awaiting_approval
+
+    assert "the passwords and the scheduled jobs of erp" in request.reason
+    assert request.endangers_others
+    assert planning.verbs(plan(source), "staging") == ()
+    assert "configure" in planning.verbs(planning.audited(planning.approved(source)), "staging")
+
+
+def test_copy_that_reports_its_address_asks_only_about_its_jobs():
+    source = with_new_card({"tag": "99"}, {"tag": "20"})
+    report = AddressReport(addresses=(CardAddress(address="10.0.20.204", mac=MAC),), at=b.NOW)
+    observed = replace(source.observed, usage=Usage(addresses={10001: report}))
+
+    (request,) = plan(replace(source, observed=observed)).awaiting_approval
+
+    assert "the passwords and the scheduled jobs of erp" in request.reason
+
+
+@pytest.mark.parametrize(("verb", "unstarted"), [(Verb.HAND_OVER, BACKUP), (Verb.START, "")])
+def test_moved_disk_is_not_a_first_start(verb, unstarted):
+    restore = b.intended(Verb.RESTORE, expects=expect.BACKUP.of(BACKUP))
+
+    history = fold([restore, b.finished(Verb.RESTORE), b.intended(verb), b.finished(verb)])
+
+    assert history.last_known[restore.vmid].unstarted_backup == unstarted
+
+
+@pytest.mark.parametrize(("lock", "unstarted"), [("backup", BACKUP), ("", "")])
+def test_backup_of_a_stopped_copy_is_not_its_first_start(lock, unstarted):
+    source = source_of()
+    listed = replace(source.observed.guests[10001], power=Power.RUNNING, lock=lock)
+    observed = replace(source.observed, guests={104: ERP, 10001: listed})
+
+    seen = plan(replace(source, observed=observed)).seen.guests
+
+    known = source.history.last_known | {one.vmid: one for one in seen}
+    assert known[10001].unstarted_backup == unstarted
 
 
 @pytest.mark.parametrize(

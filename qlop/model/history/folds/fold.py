@@ -542,10 +542,9 @@ class HistoryFold:
         """Note that a guest may have data, because it ran or got a disk of another guest."""
         if intended.verb in _MAY_ADD_DATA:
             vmid = intended.touches[-1]
-            if vmid in self._last_known:
-                self._last_known[vmid] = replace(
-                    self._last_known[vmid], has_run=True, unstarted_backup=""
-                )
+            if known := self._last_known.get(vmid):
+                backup = known.unstarted_backup if intended.verb is Verb.HAND_OVER else ""
+                self._last_known[vmid] = replace(known, has_run=True, unstarted_backup=backup)
 
     def _change_owner(self, intended: Intended) -> None:
         owner = expect.OWNER.get(intended)
