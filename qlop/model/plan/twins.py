@@ -20,7 +20,9 @@ from qlop.model.addresses.guest_addresses import (
     observed_addresses,
 )
 from qlop.model.features.protections.report import Protection
+from qlop.model.guest import agent_limits
 from qlop.model.guest.guest import GuestKind, Power
+from qlop.model.guest.owner_mark import OwnerMark
 from qlop.model.ids import GuestName, VmId
 from qlop.model.messages.remedy import Command, Remedy, chained, command
 from qlop.model.observed.address_report import SharedAddresses
@@ -132,6 +134,16 @@ class Twins:
         past = (*self._past_twins(guest), *self._inherited_twins(guest))
         return copies + [other for other in past if not self._is_accepted(guest, other)]
 
+    def awaited_clones(self, guest: ObservedGuest) -> Iterator[ObservedGuest]:
+        """Yield the clones that began to boot beside a guest, and have not told their address."""
+        observed = self._inputs.observed
+        running = observed.usage.guests.keys() & self._inputs.past_twins.get(guest.vmid, {})
+        for vmid in sorted(running & observed.guests.keys()):
+            clone = observed.guests[vmid]
+            is_booting = observed.usage.guests[vmid].uptime_s < agent_limits.BOOT.total_seconds()
+            if is_booting and reports.can_report(clone, observed) and not self._has_address(clone):
+                yield clone
+
     def remembered(self) -> dict[VmId, dict[VmId, SharedAddresses]]:
         """Return the next ``past_twins``. A pair stays until both run with different addresses.
 
@@ -144,7 +156,7 @@ class Twins:
             for twin in others:
                 if not (present.get(vmid) and present.get(twin)):
                     twins.setdefault(vmid, {})[twin] = others[twin]
-        for use, together in self._with_same_use(present):
+        for use, together in (*self._with_same_use(present), *self._silent_clones(present)):
             addresses = frozenset(address for address, _ in use)
             for guest, other in permutations(together, 2):
                 own = twins.setdefault(guest.vmid, {})
@@ -291,7 +303,7 @@ class Twins:
         known = records.get(guest.vmid)
         if known is None or not known.unstarted_backup:
             return set()
-        mark = guest.config.value.mark if isinstance(guest.config, Known) else None
+        mark = _mark_of(guest)
         deleted = {turn.vmid for turn in mark.line} if mark else set()
         return deleted | {vmid for vmid in records if records[vmid].replica == known.replica}
 
@@ -347,6 +359,19 @@ class Twins:
             alike, key=lambda found: (-len(found[1]), found[0], found[1][0].vmid)
         ):
             yield Copies(guests=guests, likeness=Likeness.ADDRESS, shared=shared)
+
+    def _silent_clones(
+        self, present: Mapping[VmId, set[_Use]]
+    ) -> Iterator[tuple[_Use, tuple[ObservedGuest, ...]]]:
+        """Yield each address of a guest whose clone runs beside it. Until it reports, it may have it."""
+        guests = self._inputs.observed.guests
+        for clone in guests.values():
+            mark = _mark_of(clone)
+            if mark is None or clone.power is not Power.RUNNING or present[clone.vmid]:
+                continue
+            for use in present.get(mark.vmid, ()):
+                if self.share_network(clone, guests[mark.vmid]):
+                    yield use, (guests[mark.vmid], clone)
 
     def _with_same_use(
         self, uses: Mapping[VmId, set[_Use]]
@@ -608,6 +633,11 @@ def _still_shared(ours: _Use, theirs: _Use, shared: frozenset[str]) -> bool:
     """
     smaller, larger = sorted((ours, theirs), key=len)
     return smaller <= larger and all(address in shared for address, _ in smaller)
+
+
+def _mark_of(guest: ObservedGuest) -> OwnerMark | None:
+    """Return the owner mark in the notes. A clone has that of its original."""
+    return guest.config.value.mark if isinstance(guest.config, Known) else None
 
 
 def _likeness_of(use: _Use) -> Likeness:

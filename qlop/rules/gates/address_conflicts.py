@@ -154,6 +154,13 @@ def twin_hold(builder: PlanBuilder, replica: ReplicaId, guest: ObservedGuest) ->
                 message=f"Its address is also that of {guest_text(builder, other)}, which {state}.",
                 remedy=builder.start_remedy(guest, "qlop starts it.", own),
             )
+    for clone in builder.twins.awaited_clones(guest):
+        builder.replan_at(builder.inputs.now)
+        return Held(
+            reason=Hold.CONFIG_UNREAD,
+            message=f"Its clone {guest_text(builder, clone)} boots, and may have its address.",
+            remedy="No action needed. qlop waits up to three minutes for the address of the clone.",
+        )
     return None
 
 

@@ -128,6 +128,15 @@ def original_is_turned_off_beside_its_clone(site: InheritedSite, original: Guest
     site.do(f"guest {original.vmid} crash", wait_s=300)
 
 
+def original_is_turned_off_while_its_clone_boots(site: InheritedSite, original: Guest) -> None:
+    """qlop has not read the address of the clone yet."""
+    site.in_gui(original.config["name"], "POST", "/clone", newid=str(COPY), name="test", full="1")
+    site.sleep_through(200)
+    site.in_gui("test", "POST", "/status/start")
+    site.sleep_through(20)
+    site.do(f"guest {original.vmid} crash", wait_s=300)
+
+
 def original_of_a_clone_is_turned_off_in_a_gap(site: InheritedSite, original: Guest) -> None:
     """The new daemon has never seen both of them run. `qlop apply` is tried meanwhile."""
     start_clone(site, original)

@@ -26,6 +26,7 @@ pytestmark = [pytest.mark.real, pytest.mark.slow]  # Each test runs a daemon.
         (advice.clone_is_off_over_a_restart, watched, VM),
         (advice.clone_is_off_over_a_restart, adopted, VM),
         (advice.original_is_turned_off_beside_its_clone, adopted, VM),
+        (advice.original_is_turned_off_while_its_clone_boots, adopted, VM),
         (advice.original_of_a_clone_is_turned_off_in_a_gap, adopted, VM),
         (advice.stopped_guest_is_restored, adopted, VM),
         (advice.suspended_guest_crashes_and_is_restored, adopted, VM),

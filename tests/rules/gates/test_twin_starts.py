@@ -12,11 +12,12 @@ from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.observed.address_report import AddressReport, CardAddress
 from qlop.model.observed.last_known import KnownGuest
-from qlop.model.observed.usage import Usage
+from qlop.model.observed.usage import Load, Usage
 from qlop.model.orders.active_orders import fold
 from qlop.model.orders.orders import Accept
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.plan.twins import Twins
+from qlop.model.reading import Known
 from qlop.model.verdict import Hold
 from qlop.rules.builder.decisions import Phase
 from qlop.rules.builder.plan_builder import PlanBuilder
@@ -155,6 +156,51 @@ STALE_FIXED = without_reports(seen(erp(ON, fixed=SHARED), [OTHER], clone(), [SHA
     ],
 )
 def test_guest_starts(inputs):
+    assert "start" in planning.verbs(plan(inputs), "erp")
+
+
+def booting(before=None, *, first=None, theirs=(), uptime_s=40, **given):
+    """Return the input of a cycle in which a clone with the owner mark of erp has just begun."""
+    second = clone(**given)
+    config = replace(second.config.value, mark=b.mark("erp", vmid=10001))
+    inputs = seen(first or erp(), [SHARED], replace(second, config=Known(config)), theirs, before)
+    load = Load(cpu=0.1, memory_used_bytes=1, memory_bytes=2, uptime_s=uptime_s)
+    usage = replace(inputs.observed.usage, guests={140: load})
+    return replace(inputs, observed=replace(inputs.observed, usage=usage))
+
+
+BEGUN = booting(first=erp(ON))
+
+
+@pytest.mark.parametrize(
+    ("inputs", "reason"),
+    [
+        (booting(BEGUN), Hold.CONFIG_UNREAD),
+        (booting(booting(BEGUN), theirs=[SHARED]), Hold.ADDRESS_IN_USE),
+    ],
+)
+def test_start_waits_for_the_address_of_a_booting_clone(inputs, reason):
+    found = plan(inputs)
+
+    assert "start" not in planning.verbs(found, "erp")
+    assert planning.held(found, "erp").reason is reason
+
+
+@pytest.mark.parametrize(
+    "inputs",
+    [
+        pytest.param(booting(BEGUN, theirs=[OTHER]), id="another-address"),
+        pytest.param(booting(BEGUN, uptime_s=180), id="silent-agent"),
+        pytest.param(booting(BEGUN, has_agent=False), id="no-agent"),
+        pytest.param(booting(booting(first=erp(ON), tag="99"), tag="99"), id="another-vlan"),
+        pytest.param(booting(booting(first=erp(ON), power=OFF)), id="started-later"),
+        pytest.param(booting(seen(erp(ON), [SHARED], clone(), [])), id="no-clone"),
+        pytest.param(
+            booting(booting(first=erp(ON), theirs=[OTHER]), theirs=[SHARED]), id="got-it-later"
+        ),
+    ],
+)
+def test_booting_guest_holds_no_other_start(inputs):
     assert "start" in planning.verbs(plan(inputs), "erp")
 
 
