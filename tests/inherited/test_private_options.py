@@ -27,6 +27,9 @@ def test_import_keep_and_daemon_write_and_remove_no_private_value(tmp_path):
 
         site.add("erp-app", f"args: '{ARGS % 'melati'}'")
         site.wait(60)
+        explained = site.type("qlop explain erp-app --json")
+        assert explained.count('"args": "(not shown)"') == 2
+        assert "melati" not in explained
         for option in ({"args": ARGS % "mawar"}, {"delete": "args"}):
             site.in_api("PUT", "/nodes/pve2/qemu/104/config", **option)
             site.sleep_through(600)

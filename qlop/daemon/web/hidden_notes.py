@@ -11,12 +11,12 @@ from qlop.daemon.web.authorization import Caller, Refusal, Right
 from qlop.model.history.by_hand import Watched
 from qlop.model.history.records import GuestsSeen, JournalRecord
 from qlop.model.history.selection import EVERYTHING, Selection
-from qlop.model.plan.change_text import HIDDEN_NOTES, PRIVATE
+from qlop.model.plan.change_text import HIDDEN_NOTES
 from qlop.model.plan.plan import NOTES
 from qlop.model.reading import Known
 from qlop.model.status.view import View
 from qlop.reporting.descriptions import own_lines
-from qlop.reporting.render.explanation import Explanation
+from qlop.reporting.render.explanation import Explanation, without_private_values
 
 
 def may_read(caller: Caller | Refusal) -> bool:
@@ -48,16 +48,14 @@ def without_notes(view: View) -> View:
 
 def in_explanation(found: Explanation) -> Explanation:
     """Return an explanation without notes and command lines. No other answer has the options."""
+    found = without_private_values(found)
     want = found.want
     have = found.have
-    if want is not None:
-        private = [key for key in (NOTES, *PRIVATE) if want.options.get(key)]
-        want = replace(want, options={**want.options, **dict.fromkeys(private, HIDDEN_NOTES)})
-    if have is not None and isinstance(have.config, Known):
+    if want is not None and want.options.get(NOTES):
+        want = replace(want, options={**want.options, NOTES: HIDDEN_NOTES})
+    if have is not None and isinstance(have.config, Known) and NOTES in have.config.value.options:
         config = have.config.value
-        options = {**config.options, **dict.fromkeys(PRIVATE & {*config.options}, HIDDEN_NOTES)}
-        if NOTES in options:
-            options[NOTES] = own_lines.of_notes(str(options[NOTES]))
+        options = {**config.options, NOTES: own_lines.of_notes(str(config.options[NOTES]))}
         have = replace(have, config=Known(replace(config, options=options)))
     return replace(found, want=want, have=have)
 

@@ -30,7 +30,7 @@ from qlop.reporting.descriptions.action import action_text
 from qlop.reporting.problems.silenced import silence_text
 from qlop.reporting.render import guest_addresses, guest_checks, guest_record
 from qlop.reporting.render.explain_manifest import manifest_fields
-from qlop.reporting.render.explanation import ENTRIES_SHOWN, Explanation
+from qlop.reporting.render.explanation import ENTRIES_SHOWN, Explanation, without_private_values
 from qlop.reporting.render.finding import finding_lines, once_each
 from qlop.reporting.render.history import entry_lines, history_document
 from qlop.reporting.render.outcomes import outcome_lines
@@ -277,6 +277,7 @@ def _field_section(title: str, fields: Mapping[str, str]) -> list[Line]:
 
 def explanation_document(found: Explanation) -> Document:
     """Return an explanation for JSON."""
+    found = without_private_values(found)
     return {
         "name": found.name,
         "verdict": verdict_document(found.verdict) if found.verdict else None,

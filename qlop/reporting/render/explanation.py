@@ -27,7 +27,9 @@ from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders.orders import Silence
 from qlop.model.outcomes.changed_key import Caution
 from qlop.model.outcomes.key_outcome import KeyOutcome
+from qlop.model.plan.change_text import HIDDEN_NOTES, PRIVATE
 from qlop.model.plan.plan import Plan, PlanInput, Planned
+from qlop.model.reading import Known
 from qlop.model.status.commit_outcomes import awaiting_boot
 from qlop.model.status.green_words import evidence_of
 from qlop.model.status.guest_record import GuestRecord, GuestRecords
@@ -98,6 +100,20 @@ def selection_for(name: str, inputs: PlanInput, plan: Plan) -> Selection:
     subject = parse_subject(name)
     guests = _matching_guests(subject.name if subject else name, inputs, plan)
     return Selection(names=frozenset({subject.object_id if subject else name, *guests}))
+
+
+def without_private_values(found: Explanation) -> Explanation:
+    """Return an explanation without the command lines of a guest, which may have a password."""
+    want = found.want
+    have = found.have
+    if want is not None:
+        private = [key for key in PRIVATE if want.options.get(key)]
+        want = replace(want, options={**want.options, **dict.fromkeys(private, HIDDEN_NOTES)})
+    if have is not None and isinstance(have.config, Known):
+        config = have.config.value
+        options = {**config.options, **dict.fromkeys(PRIVATE & {*config.options}, HIDDEN_NOTES)}
+        have = replace(have, config=Known(replace(config, options=options)))
+    return replace(found, want=want, have=have)
 
 
 def explanations_of(
