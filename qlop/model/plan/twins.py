@@ -147,7 +147,8 @@ class Twins:
     def remembered(self) -> dict[VmId, dict[VmId, SharedAddresses]]:
         """Return the next ``past_twins``. A pair stays until both run with different addresses.
 
-        A guest also remembers a deleted twin, because a restore may bring that one back.
+        A guest also remembers a deleted twin, because a restore may bring that one back. An accepted
+        pair is forgotten, because its acceptance ends when one guest is off.
         """
         guests = self._inputs.observed.guests
         present = {vmid: self._present_uses(guest) for vmid, guest in guests.items()}
@@ -163,6 +164,10 @@ class Twins:
                 shared = addresses | own[other.vmid].addresses if other.vmid in own else addresses
                 fixed = self._fixed_beside(guest, shared)
                 own[other.vmid] = SharedAddresses(addresses=shared, fixed=fixed)
+        for order in self._acceptances:
+            vmids = [VmId(int(name)) for name in order.other_names if name.isdecimal()]
+            for vmid, twin in permutations(vmids, 2):
+                twins.get(vmid, {}).pop(twin, None)
         return twins
 
     def share_network(self, first: ObservedGuest, second: ObservedGuest) -> bool:

@@ -148,7 +148,7 @@ class SiteWatch:
 
     def _note_twins(self, inputs: PlanInput) -> None:
         """Note who runs with one address. A guest that is off later can't tell that."""
-        compared = inputs.observed.guests, inputs.observed.usage.addresses
+        compared = inputs.observed.guests, inputs.observed.usage.addresses, inputs.orders
         if compared == self._compared:
             return
         self._compared = compared
