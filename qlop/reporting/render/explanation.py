@@ -23,12 +23,12 @@ from qlop.model.history.selection import (
     Selection,
 )
 from qlop.model.ids import GuestName, ObjectId, ServiceName, SubjectId
-from qlop.model.observed.state import ObservedGuest
+from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.orders.orders import Silence
 from qlop.model.outcomes.changed_key import Caution
 from qlop.model.outcomes.key_outcome import KeyOutcome
 from qlop.model.plan.change_text import HIDDEN_NOTES, PRIVATE
-from qlop.model.plan.plan import Plan, PlanInput, Planned
+from qlop.model.plan.plan import NOTES, Plan, PlanInput, Planned
 from qlop.model.reading import Known
 from qlop.model.status.commit_outcomes import awaiting_boot
 from qlop.model.status.green_words import evidence_of
@@ -47,6 +47,7 @@ from qlop.model.subject import (
 )
 from qlop.model.value_class import value_class
 from qlop.model.verdict import Converged, SubjectVerdict
+from qlop.reporting.descriptions import own_lines
 from qlop.reporting.problems.find import problems_of
 from qlop.reporting.render import hidden_files
 from qlop.reporting.render.explain_manifest import built_from_text
@@ -110,10 +111,16 @@ def without_private_values(found: Explanation) -> Explanation:
         private = [key for key in PRIVATE if want.options.get(key)]
         want = replace(want, options={**want.options, **dict.fromkeys(private, HIDDEN_NOTES)})
     if have is not None and isinstance(have.config, Known):
-        config = have.config.value
-        options = {**config.options, **dict.fromkeys(PRIVATE & {*config.options}, HIDDEN_NOTES)}
-        have = replace(have, config=Known(replace(config, options=options)))
+        have = replace(have, config=Known(_public_config(have.config.value)))
     return replace(found, want=want, have=have)
+
+
+def _public_config(config: GuestConfig) -> GuestConfig:
+    options = {**config.options, **dict.fromkeys(PRIVATE & {*config.options}, HIDDEN_NOTES)}
+    if NOTES in options:
+        options[NOTES] = own_lines.without_secrets(str(options[NOTES]))
+    running = config.running and _public_config(config.running)
+    return replace(config, options=options, running=running)
 
 
 def explanations_of(
