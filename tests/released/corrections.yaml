@@ -57,7 +57,7 @@
 - concerns: >-
     **Secrets:** `args`, `lxc` and `entrypoint`
   gain: >-
-    `qlop import`, `qlop keep` and the daemon write none of these values into a manifest.
+    `qlop import`, `qlop keep` and the daemon write none of these values into a manifest, and `qlop explain --json` hides them.
   step: >-
     If a manifest has a password in one of them, change that password.
 

@@ -62,7 +62,8 @@ def obstacle(builder: PlanBuilder, guest: ObservedGuest, slot: str) -> Obstacle 
 def _way_without_snapshots(builder: PlanBuilder, guest: ObservedGuest) -> str:
     """Return how to delete the snapshots of a guest, so that qlop does not take them again."""
     replica = builder.replicas.get(guest.vmid)
-    snapshots = builder.wanted[replica].snapshots if replica in builder.wanted else Snapshots()
+    want = builder.wanted.get(replica) if replica else None
+    snapshots = want.snapshots if want else Snapshots()
     keys = []
     if snapshots.keep:
         keys.append("snapshots.keep")
