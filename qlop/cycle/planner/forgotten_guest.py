@@ -29,7 +29,8 @@ def plan_protections(builder: PlanBuilder) -> None:
 
 
 def _protect(builder: PlanBuilder, replica: ReplicaId, guest: KnownGuest) -> None:
-    history, backup = builder.inputs.history, backup_protection.last_backup(builder, guest)
+    history = builder.inputs.history
+    backup = backup_protection.last_backup(builder, guest)
     if backup is None or backup.is_protected or guest.name in builder.actions:
         return
     if any(running.intended.vmid == guest.vmid for running in history.inflight.values()):

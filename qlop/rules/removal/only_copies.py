@@ -50,7 +50,8 @@ def _saved(builder: PlanBuilder, guest: ObservedGuest) -> set[str]:
         return set()  # An earlier guest had the same VMID.
     saved = content.config.disks.keys() - content.left_out
     for slot in saved & have.disks.keys():
-        then, now = content.config.disks[slot], have.disks[slot]
+        then = content.config.disks[slot]
+        now = have.disks[slot]
         # A move to another storage renames a volume, and keeps its data.
         if then.storage == now.storage and then.volume != now.volume:
             saved.remove(slot)

@@ -7,6 +7,7 @@ import pytest
 
 from qlop.adapters.state.store import StateStore
 from qlop.cycle.controller.acceptance_expiry import AcceptanceExpiry
+from qlop.model.bugs import Hides, Part, PartKind
 from qlop.model.features.risks import GuestAtRisk, Risk, RiskKind, RiskReport
 from qlop.model.guest.guest import Power
 from qlop.model.observed.usage import Usage
@@ -25,6 +26,7 @@ from tests.reporting.problems.statuses import (
     with_file_systems,
     with_storage,
 )
+from tests.reporting.problems.test_bugs import bug_in
 
 CALM = replace(
     STATUS, risks=RiskReport(), usage=Usage(guests=dict.fromkeys([b.WEB_VMID, MAIL.vmid]))
@@ -35,6 +37,7 @@ WEB_HELD = replace(
     CALM, subjects=(replace(WEB, verdict=Held(reason=Hold.LOCKED, message="Locked")),)
 )
 STEP = timedelta(minutes=10)
+HIDING_BUG = bug_in(Part(PartKind.READ, "the backups", Hides.PROBLEMS))
 
 
 def with_risk(kind):
@@ -133,6 +136,7 @@ def test_recurring_fault_outlasts_its_recovery():
         pytest.param(UNKNOWN, 28, id="unknown"),
         pytest.param(replace(CALM, quorate=False, orders=()), 28, id="cluster-not-read"),
         pytest.param(replace(CALM, lacks_plan_since=b.NOW), 28, id="bug"),
+        pytest.param(replace(CALM, bugs=(HIDING_BUG,)), 28, id="bug-may-hide-the-risk"),
         pytest.param("pause", 28, id="machine-sleeps"),
         pytest.param("restart", 28, id="qlop-is-off"),
     ],

@@ -247,6 +247,8 @@ WAYS = {
     "creation/create_guest.py": (_recreation, _recreation_by_policy, _site),
     "replacement/handover.py": (_swap, _undo, _replacement, _return),
     "adoption/claim.py": (_claim,),
+    # The old VMID is another guest's, and stays in the job: tests/inherited/test_reused_vmid.py.
+    "restore/missing.py": (),
 }
 """The ways through each module that chooses a VMID, or gives another guest its turn."""
 

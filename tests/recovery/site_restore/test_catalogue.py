@@ -151,7 +151,9 @@ async def test_backup_is_found_although_another_guest_has_its_vmid():
     assert (row.backup, row.hold) == (volume, None)
     guests = site.cluster.world.guests
     assert guests[10000] is other
-    assert [vmid for vmid, guest in guests.items() if guest.config.get("hostname") == "db"] == [10001]
+    assert [vmid for vmid, guest in guests.items() if guest.config.get("hostname") == "db"] == [
+        10001
+    ]
 
 
 async def test_backups_without_a_manifest_are_listed_with_the_rename():

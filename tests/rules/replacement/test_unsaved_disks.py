@@ -138,6 +138,7 @@ def moves(plan):
         pytest.param([CANCELLED, replace(restored(DATA), lock="backup")], [], [], id="holder-is-locked"),
         pytest.param([CANCELLED, replace(restored(DATA), node=b.PVE2)], [], [], id="other-node"),
         pytest.param([CANCELLED, restored()], [], [], id="nobody-has-it"),
+        pytest.param([CANCELLED], [], [], id="holder-was-deleted"),
         pytest.param([RETURNED, GIVEN_UP], [], [(10001, 10000)], id="undone"),
         pytest.param([RETURNED, GIVEN_UP], [order()], [(10001, 10000)], id="undone-and-ordered-again"),
         pytest.param([RETURNED, restored(DATA, line=ENDED)], [], [], id="swap-has-ended"),

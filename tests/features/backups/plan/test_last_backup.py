@@ -52,6 +52,15 @@ def test_last_backup_keeps_the_older_ones(plan_input: PlanInput, older: OlderBac
     assert [(one.storage, one.older) for one in backups(plan_input)] == [(b.NAS, older)]
 
 
+@pytest.mark.parametrize("is_listed", [True, False])
+def test_running_guest_without_a_manifest_is_backed_up_only_if_its_backups_are_known(is_listed):
+    given = replace(removed(guest=b.guest(), lacking="Sys.Modify on /"), history=KNOWN)
+    if not is_listed:
+        given = replace(given, observed=replace(given.observed, archives=None))
+
+    assert len(backups(given)) == is_listed
+
+
 def test_last_backup_is_made_once_with_any_journal() -> None:
     assert backups(source(JOB, guests=GUESTS, archives=(*WEEK[1:], LAST))) == []
 
