@@ -136,7 +136,6 @@ def test_recurring_fault_outlasts_its_recovery():
         pytest.param(UNKNOWN, 28, id="unknown"),
         pytest.param(replace(CALM, quorate=False, orders=()), 28, id="cluster-not-read"),
         pytest.param(replace(CALM, lacks_plan_since=b.NOW), 28, id="bug"),
-        pytest.param(replace(CALM, bugs=(HIDING_BUG,)), 28, id="bug-may-hide-the-risk"),
         pytest.param("pause", 28, id="machine-sleeps"),
         pytest.param("restart", 28, id="qlop-is-off"),
     ],
@@ -157,6 +156,17 @@ def test_only_the_hours_without_the_risk_add_up_to_a_day(tmp_path, between, hour
             ends += expiry.ends(status, problems_of(status))
 
     assert (ends[0].order, ends[0].at) == (NO_BACKUP.id, b.NOW + timedelta(hours=hours))
+
+
+@pytest.mark.parametrize(("bugs", "has_ended"), [((), True), ((HIDING_BUG,), False)])
+def test_day_does_not_pass_while_a_bug_may_hide_the_risk(tmp_path, bugs, has_ended):
+    expiry = AcceptanceExpiry(StateStore(tmp_path))
+    calm = replace(CALM, orders=(accept("web", "warning-0a1b"),), bugs=bugs)
+    times = [b.NOW + STEP * number for number in range(145)]
+
+    ends = [expiry.ends(replace(calm, at=at, reconciled_at=at), ()) for at in times]
+
+    assert any(ends) is has_ended
 
 
 def test_clock_that_goes_back_takes_no_time_away(tmp_path):

@@ -138,7 +138,6 @@ def moves(plan):
         pytest.param([CANCELLED, replace(restored(DATA), lock="backup")], [], [], id="holder-is-locked"),
         pytest.param([CANCELLED, replace(restored(DATA), node=b.PVE2)], [], [], id="other-node"),
         pytest.param([CANCELLED, restored()], [], [], id="nobody-has-it"),
-        pytest.param([CANCELLED], [], [], id="holder-was-deleted"),
         pytest.param([RETURNED, GIVEN_UP], [], [(10001, 10000)], id="undone"),
         pytest.param([RETURNED, GIVEN_UP], [order()], [(10001, 10000)], id="undone-and-ordered-again"),
         pytest.param([RETURNED, restored(DATA, line=ENDED)], [], [], id="swap-has-ended"),
@@ -149,6 +148,10 @@ def test_moved_disk_returns_only_to_the_guest_in_use(guests, orders, expected):
 
     assert moves(plan) == expected
     assert not any(one.vmid == 10000 for one in planning.actions(plan) if "Start" in repr(one))
+
+
+def test_no_disk_returns_from_a_deleted_guest():
+    assert returning_disks.plan_return(PlanBuilder(inputs(CANCELLED)), WEB, CANCELLED) is None
 
 
 def test_audit_refuses_the_return_of_a_disk_to_a_guest_that_is_not_in_use():

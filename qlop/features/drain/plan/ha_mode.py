@@ -39,11 +39,7 @@ def plan_mode(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> He
 
     ``moves`` are the guests that PVE HA would move.
     """
-    if refusal := _refusal(builder, node, moves):
-        for move in moves:
-            if move.held is None:
-                move.held = _moved_alone(builder.inputs, move, refusal)
-                move.target = None
+    if refusal := _refuse(builder, node, moves):
         return refusal
     held = _plan(builder, node, moves)
     for move in moves:
@@ -53,13 +49,22 @@ def plan_mode(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> He
     return held
 
 
-def _refusal(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> Held | None:
-    """Return why nobody may switch the mode, neither qlop nor a person."""
+def _refuse(builder: PlanBuilder, node: NodeName, moves: Sequence[Move]) -> Held | None:
+    """Hold the moves if nobody may switch the mode, neither qlop nor a person, and return why."""
     enables = node in builder.capacity.drained
     if enables == builder.capacity.node(node).maintenance:
         return None
     of_processor = _forbid_lesser_processors(builder, moves, ENABLE if enables else DISABLE)
-    return _newer_data_hold(builder.inputs, node, enables=enables) or of_processor
+    of_data = _newer_data_hold(builder.inputs, node, enables=enables)
+    refusal = of_data or of_processor
+    if refusal is None:
+        return None
+    for move in moves:
+        if move.held is None:
+            # A guest that is moved alone does not return, so it waits for a VM that can go first.
+            move.held = _moved_alone(builder.inputs, move, of_data) if of_data else refusal
+            move.target = None
+    return refusal
 
 
 def _forbid_lesser_processors(
@@ -72,7 +77,8 @@ def _forbid_lesser_processors(
             refusal = blocked(
                 f"Do not {mode} the maintenance mode of PVE HA. It may move {move.title} live,"
                 f" but {why}.",
-                f"Shut {move.title} down in PVE first. Start it again when it has moved.",
+                f"First follow the steps for {move.title}. The mode is safe when that VM has moved,"
+                " or is off.",
             )
             if move.held is not None and move.not_live:
                 move.held = replace(move.held, message=refusal.message)

@@ -54,7 +54,8 @@ def test_last_backup_keeps_the_older_ones(plan_input: PlanInput, older: OlderBac
 
 @pytest.mark.parametrize("is_listed", [True, False])
 def test_running_guest_without_a_manifest_is_backed_up_only_if_its_backups_are_known(is_listed):
-    given = replace(removed(guest=b.guest(), lacking="Sys.Modify on /"), history=KNOWN)
+    given = source(guests=(b.guest(),), archives=WEEK[2:], lacking="Sys.Modify on /")
+    given = replace(given, desired=b.desired(), history=KNOWN)
     if not is_listed:
         given = replace(given, observed=replace(given.observed, archives=None))
 
