@@ -99,7 +99,8 @@ def test_maintenance_mode_ends_only_after_the_shutdown_of_a_vm_that_would_crash(
         said = flat(site.type("qlop revoke pve1"))
 
         assert MODE not in said
-        assert "Shut pacs down in PVE first." in said
+        assert "First follow the steps for pacs." in said
+        assert "Shut it down in PVE." in said
         site.in_gui("pacs", "POST", "/status/shutdown")
         site.sleep_through(120)
         assert f"{MODE} disable pve1" in flat(site.type("qlop revoke pve1"))

@@ -139,6 +139,8 @@ class Twins:
         observed = self._inputs.observed
         running = observed.usage.guests.keys() & self._inputs.past_twins.get(guest.vmid, {})
         for vmid in sorted(running & observed.guests.keys()):
+            if guest.vmid not in self._inputs.past_twins.get(vmid, {}):
+                continue  # It was deleted, and a new guest has its VMID.
             clone = observed.guests[vmid]
             is_booting = observed.usage.guests[vmid].uptime_s < agent_limits.BOOT.total_seconds()
             if is_booting and reports.can_report(clone, observed) and not self._has_address(clone):

@@ -77,19 +77,21 @@ def to_connect(
 ) -> tuple[str, ...]:
     """Return the NICs with *Disconnect* in a backup that nobody wants disconnected now.
 
-    Without ``byHand: keep``, a manifest need not name a lasting *Disconnect*, so ``last`` counts too.
+    Only with ``byHand: keep`` does a manifest name each lasting *Disconnect* of its NICs. For the
+    others, ``last`` must show that the *Disconnect* has ended.
     """
     if isinstance(content, Held):
         return ()
-    declared = {nic.slot for nic in want.nics if nic.properties.get("link_down") == "1"}
-    macs = set()
-    if last is not None and last.hardware is not None and not want.change_policy.keeps_by_hand:
+    nics = content.config.nics
+    slots = set()
+    if want.change_policy.keeps_by_hand:
+        slots = {nic.slot for nic in want.nics}
+    if last is not None and last.hardware is not None:
         macs = {address for address, _, _ in last.hardware.disconnected}
-    return tuple(
-        slot
-        for slot, nic in sorted(content.config.nics.items())
-        if nic.properties.get("link_down") == "1" and slot not in declared and nic.mac not in macs
-    )
+        slots |= {slot for slot, nic in nics.items() if nic.mac not in macs}
+    slots -= {nic.slot for nic in want.nics if nic.properties.get("link_down") == "1"}
+    disconnected = {slot for slot, nic in nics.items() if nic.properties.get("link_down") == "1"}
+    return tuple(sorted(slots & disconnected))
 
 
 def _connected_networks(restored: RestoredGuest) -> dict[str, str]:

@@ -16,6 +16,7 @@ from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
 from qlop.model.plan.plan import PlannedAction
 from qlop.model.reading import Known
 from qlop.rules.builder.capacity import storage_on
+from qlop.rules.config import drives
 from qlop.rules.ownership.marks import config_of
 
 NAMES_SHOWN = 5
@@ -106,8 +107,7 @@ def _fit(template: ObservedGuest, source: CloneSource, node: NodeName, observed:
 
 
 def _disk_sizes(template: ObservedGuest) -> dict[str, int | None]:
-    disks = config_of(template).disks.values()
-    return {disk.slot: disk.size_bytes for disk in disks if not disk.is_cdrom}
+    return {disk.slot: disk.size_bytes for disk in drives.data_disks(config_of(template))}
 
 
 def clone_node(

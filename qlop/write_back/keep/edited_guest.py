@@ -70,7 +70,7 @@ def _backup_notes(builder: PlanBuilder, want: DesiredGuest) -> Iterator[str]:
     if backup is not None and not backup.is_protected:
         yield Remedy(
             f"When the daemon sees this edit, it protects the last backup, {backup.volume}. If it"
-            " is stopped or only watches, run as root on a node: ",
+            " is stopped, frozen or only watches, run as root on a node: ",
             backup_protection.protecting(backup.node, backup.volume),
             ".",
         )

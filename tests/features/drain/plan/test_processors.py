@@ -179,7 +179,9 @@ def test_maintenance_shows_and_covers_a_restart_on_the_way_back(others, is_resta
     [((NEW, OLD, OLD), ""), ((NEW, OLD, NEW), ""), ((NEW, OLD, NEW), "backup")],
     ids=["no-node-suits", "one-node-suits", "held-for-another-reason"],
 )
-def test_other_guest_of_pve_ha_waits_for_the_vm_that_the_mode_could_crash(flags, lock, has_node_ssh):
+def test_other_guest_of_pve_ha_waits_for_the_vm_that_the_mode_could_crash(
+    flags, lock, has_node_ssh
+):
     guests = (vm(guest=ours(ha_state="started", lock=lock)), ours("db", 10001, ha_state="started"))
 
     plan = audited(replace(with_flags(cluster(*guests), *flags), has_node_ssh=has_node_ssh))
