@@ -110,5 +110,4 @@ def test_missing_privilege_on_the_runner_is_named(tmp_path):
         assert "Write it as `address`" not in message
         status = " ".join(site.type("qlop status --all").split())
         assert NOT_VERIFIED in status
-        assert "may be damaged" not in status
         assert "says nothing about the backup" in status

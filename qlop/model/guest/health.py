@@ -219,9 +219,6 @@ class Answer:
 
 GOOD = Answer(reply=Reply.GOOD)
 
-RUNNER_FAULT = "can't run the check of the copy"
-"""Marks an answer that says nothing about a copy. The journal stores it in results of tests."""
-
 UNSENT_ERRORS = frozenset(
     {
         errno.ENETUNREACH,

@@ -9,7 +9,7 @@ from datetime import timedelta
 from typing import override
 
 from qlop.adapters.pve.reads import guest_agent
-from qlop.model.guest.health import GOOD, RUNNER_FAULT, Answer, HttpCheck, NetworkCheck, Reply
+from qlop.model.guest.health import GOOD, Answer, HttpCheck, NetworkCheck, Reply
 from qlop.model.guest.http_answers import PAGE_MAX, is_cached, is_file, missing_text
 from qlop.model.ids import NodeName, VmId
 from qlop.ports import Clock, CommandResult, PortError, Prober, PveApi
@@ -62,9 +62,10 @@ class GuestProber(Prober):
         try:
             ended = await self._run(("/bin/sh", "-c", script, "sh", gateway, *words), check)
         except PortError as error:
-            return self._unable(str(error))
+            text = f"guest {self._runner[1]} can't run the check: {error}"
+            return Answer(reply=Reply.NOT_SENT, text=text)
         if ended is None:  # curl has its own time limit, so the runner is at fault.
-            return self._unable("it answers too slowly")
+            return self._too_slow()
         return answer_of(address, check, ended)
 
     async def connect(self, address: str, check: NetworkCheck) -> Answer:
@@ -78,11 +79,11 @@ class GuestProber(Prober):
                 reply=Reply.NOT_SENT, text=f"guest {self._runner[1]} can't run curl: {error}"
             )
         if ended is None:
-            return Answer(reply=Reply.NOT_SENT, text=f"guest {self._runner[1]} answers too slowly")
+            return self._too_slow()
         return answer_of(address, check, ended)
 
-    def _unable(self, why: str) -> Answer:
-        return Answer(reply=Reply.NOT_SENT, text=f"guest {self._runner[1]} {RUNNER_FAULT}: {why}")
+    def _too_slow(self) -> Answer:
+        return Answer(reply=Reply.NOT_SENT, text=f"guest {self._runner[1]} answers too slowly")
 
     async def _run(self, command: tuple[str, ...], check: NetworkCheck) -> CommandResult | None:
         """Return the result of a program, None if it takes much longer than the check.

@@ -15,7 +15,6 @@ from qlop.model.features.restore_tests import (
     TestResult,
 )
 from qlop.model.guest.device import is_local_path
-from qlop.model.guest.health import RUNNER_FAULT
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.purpose import purpose_of
 from qlop.model.messages.finding import Finding, titled_warning
@@ -176,16 +175,14 @@ def failed_restore_tests(inputs: PlanInput) -> Iterator[Finding]:
         # A test that could not run changes nothing, so it ends no acceptance.
         last = next((test for test in reversed(results) if test.is_conclusive), None)
         if last is not None and last.proof is not None and last.backup_works is None:
-            advice = (
-                "That says nothing about the backup. `qlop doctor` shows missing privileges"
-                if RUNNER_FAULT in last.message
-                else "The backup may be damaged, or the copy lacks an address or another guest on"
-                f" the test network. To look into a copy, run `qlop test-copy {name}`"
-            )
             yield titled_warning(
                 RESTORE_TEST_NOT_VERIFIED,
                 subject=name,
                 cause=", ".join(last.proof.not_passed),
                 title=f"The last restore test of {name} could not verify its backup",
-                detail=f"{last.message}. {advice}. To test again, run `qlop restore-test {name}`",
+                detail=f"{last.message}. If the runner can't run a check, that says nothing about"
+                " the backup, and `qlop doctor` shows missing privileges. Otherwise the backup may"
+                " be damaged, or the copy lacks an address or another guest on the test network."
+                " To look into a copy, run"
+                f" `qlop test-copy {name}`. To test again, run `qlop restore-test {name}`",
             )
