@@ -96,8 +96,10 @@ def to_connect(
 
 def _connected_networks(restored: RestoredGuest) -> dict[str, str]:
     source = restored.guest.source
+    if not isinstance(source, BackupSource):
+        return {}
     networks = {}
-    for slot in source.connects if isinstance(source, BackupSource) else ():
+    for slot in source.connects:
         nic = restored.content.config.nics[slot]
         properties = {key: value for key, value in nic.properties.items() if key != "link_down"}
         networks[slot] = nic_text(restored.guest.kind, nic.mac, properties)

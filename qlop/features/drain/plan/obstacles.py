@@ -99,7 +99,10 @@ def lesser_ha_choice(builder: PlanBuilder, move: Move) -> str:
     rule = move.check.rule or observed.node_limits.strict.get(guest.vmid)
     priorities = observed.node_limits.priorities.get(guest.vmid, {})
     lowest = priorities.get(move.target, -1) if move.target else -1
-    for node in [move.drain] if move.is_return else sorted(observed.nodes):
+    nodes = sorted(observed.nodes)
+    if move.is_return:
+        nodes = [move.drain]
+    for node in nodes:
         if not observed.is_online(node) or (rule and not rule.allows(node)):
             continue
         why = ways_to_move.why_not_live_to(builder, guest, node)
