@@ -197,7 +197,7 @@ def test_clone_is_sent_once_although_its_answer_is_lost_and_qlop_is_stopped(tmp_
     with with_defaults(tmp_path, APP, TEMPLATE) as site:
         run, is_cloning = site.guest(APP).run, has_task(site, "qmclone")
         calls = changing_calls(site)
-        site.may_fail = ("clone",)  # qlop logs that it has no answer.
+        site.may_fail.add("clone")  # qlop logs that it has no answer.
         site.do("fault lose-answer route='POST */clone'")
         write(site, "shop", CLONE)
         for _ in range(120):
