@@ -2,7 +2,7 @@
 
 OLDEST = (8, 2)
 """The oldest version whose API was checked (``docs/compatibility.md``)."""
-NEWEST = (9, 2)
+NEWEST = (9, 3)
 """The newest version that was checked. A later 9.x is probably compatible too."""
 
 

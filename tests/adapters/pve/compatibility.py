@@ -52,7 +52,7 @@ from tests.adapters.pve.test_calls import ACTIONS
 REFERENCE = Path(
     os.environ.get("QLOP_PVE_REFERENCE", Path(__file__).parents[4] / "shared" / "pve")
 )
-VERSIONS = ("7.4", "8.2", "8.4.5", "9.1.5", "9.2.11")
+VERSIONS = ("7.4", "8.2", "8.4.5", "9.1.5", "9.2.11", "9.3.1")
 NODE, VMID = NodeName("pve1"), VmId(110)
 Schema = Mapping[str, Mapping[str, Any]]
 """The methods of a version, by path template and HTTP method."""

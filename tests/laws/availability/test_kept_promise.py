@@ -26,8 +26,8 @@ _CAUSES = {"rival": "device", "lost-snippet": "snippet", "lost-cd": "cd"}
 
 def any_case(draw):
     nodes, is_container = draw.choice((2, 3, 3, 3, 4, 5)), draw.random() < 0.15
-    version = draw.choice(("8.4.5", "9.1.5", "9.2.11", "9.2.11"))
-    possible = [one for one in ACCIDENTS if version == "9.2.11" or "disarm" not in one]
+    version = draw.choice(("8.4.5", "9.1.5", "9.2.11", "9.3.1"))
+    possible = [one for one in ACCIDENTS if version >= "9.2" or "disarm" not in one]
     storage, is_tight = draw.choice(("nas", "rbd", "tank", "tank")), draw.random() < 0.15
     if storage != "rbd" or draw.random() < 0.6:
         possible = [one for one in possible if one.startswith("ceph") == (storage == "rbd")]

@@ -38,7 +38,7 @@ def draw(seed: int, number: int) -> Case:
     dice = random.Random(f"failover {seed} {number}")
     names = dice.sample(["erp-db", "lis", "proxy"], dice.randint(1, 3))
     targets = dice.choice([("pve2",), ("pve1",), ("pve1", "pve2")])
-    version = dice.choice(["8.4.1", "9.1.5", "9.2.0"])
+    version = dice.choice(["8.4.1", "9.1.5", "9.3.1" if number % 2 else "9.2.0"])
     spec = part(*names)
     guests = [replace(guest, node=VICTIM, ha=True, replicated_to=targets) for guest in spec.guests]
     nodes = [replace(node, version=version) for node in spec.nodes]

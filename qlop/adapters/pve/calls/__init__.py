@@ -1,5 +1,5 @@
 """The calls of the PVE API, as values.
 
-Pure: nothing is sent here. Paths, parameter names and types are valid for PVE 8.2 to 9.2
+Pure: nothing is sent here. Paths, parameter names and types are valid for PVE 8.2 to 9.3
 (``docs/compatibility.md``).
 """

@@ -229,11 +229,11 @@ def test_version_is_read(answer: Json, reading: object) -> None:
     [
         ((8, 1, 3), "PVE 8.1 is older than 8.2, the oldest supported version"),
         ((8, 2, 0), ""),
-        ((9, 2, 11), ""),
-        ((9, 3, 0), "PVE 9.3 is newer than 9.2, the newest version that qlop was tested with"),
+        ((9, 3, 1), ""),
+        ((9, 4, 0), "PVE 9.4 is newer than 9.3, the newest version that qlop was tested with"),
         (
             (10, 0, 1),
-            "PVE 10.0 is newer than 9.2, the newest supported version. Check for a newer qlop",
+            "PVE 10.0 is newer than 9.3, the newest supported version. Check for a newer qlop",
         ),
     ],
 )
