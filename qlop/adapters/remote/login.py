@@ -4,7 +4,9 @@ The key of a host must be in ``known_hosts``. The user's own SSH agent, configur
 ignored.
 """
 
+import asyncio
 import logging
+from dataclasses import replace
 from pathlib import Path
 
 import asyncssh
@@ -58,8 +60,22 @@ def login_to(
     )
 
 
-async def connect(login: Login) -> asyncssh.SSHClientConnection:
-    """Return a new connection.
+async def connect_to_node(host: str, settings: SshSettings) -> asyncssh.SSHClientConnection:
+    """Return a new connection, also if the name server is down. Raises as ``connect`` does."""
+    login = replace(login_to(host, settings), known_as=host)
+    for address in await asyncio.to_thread(settings.addresses.find, host):
+        try:
+            connection = await connect(login, address)
+        except PortError as error:
+            failure = error
+        else:
+            settings.addresses.note(host, connection.get_extra_info("peername")[0])
+            return connection
+    raise failure
+
+
+async def connect(login: Login, address: str = "") -> asyncssh.SSHClientConnection:
+    """Return a new connection to ``address``, by default to the host of the login.
 
     Raises:
         PortError: ``DENIED`` if a key is refused, ``TRANSIENT`` if the host does not answer.
@@ -69,7 +85,7 @@ async def connect(login: Login) -> asyncssh.SSHClientConnection:
     _check_readable(login.key_file, "key")
     try:
         return await asyncssh.connect(
-            login.host,
+            address or login.host,
             login.port,
             username=login.user,
             client_keys=[str(login.key_file)],
@@ -140,7 +156,7 @@ def _unverified(login: Login, error: asyncssh.Error) -> str:
     port = f" -p {login.port}" if login.port != DEFAULT_PORT else ""
     scan = f"ssh-keyscan{port} {login.host}"
     known = asyncssh.read_known_hosts(str(login.known_hosts))
-    if not any(known.match(login.host, login.host, login.port)):
+    if not any(known.match(login.host, "", login.port)):
         return (
             f"{login.known_hosts} has no host key of {login.title}, so it is not trusted; add the"
             f" lines of `{scan}` there"

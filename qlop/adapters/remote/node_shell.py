@@ -61,7 +61,7 @@ class NodeShell(RemoteShell):
         errors = []
         for host in self._hosts:
             try:
-                return host, await login.connect(login.login_to(host, self._settings))
+                return host, await login.connect_to_node(host, self._settings)
             except PortError as error:
                 errors.append(error.message)
         raise PortError(ErrorKind.TRANSIENT, "; ".join(errors))

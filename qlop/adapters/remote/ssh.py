@@ -67,7 +67,7 @@ class SshShell(RemoteShell):
         raise PortError(ErrorKind.DENIED if denied else ErrorKind.TRANSIENT, message)
 
     async def _connect(self, host: str) -> asyncssh.SSHClientConnection:
-        self._connection = await login.connect(login.login_to(host, self._settings))
+        self._connection = await login.connect_to_node(host, self._settings)
         return self._connection
 
     async def _run_on(

@@ -12,10 +12,18 @@ from pydantic import (
     model_validator,
 )
 
-from qlop.adapters.settings.values import Endpoint, Fingerprint, Section, Span, TokenId, split_list
+from qlop.adapters.settings.values import (
+    Endpoint,
+    Fingerprint,
+    HostsSection,
+    Section,
+    Span,
+    TokenId,
+    split_list,
+)
 
 
-class ApiSettings(Section):
+class ApiSettings(HostsSection):
     """How qlop reaches the API of Proxmox VE.
 
     Without ``ca_file`` and ``fingerprints``, qlop trusts the CAs of the system. Certificates are
@@ -38,7 +46,7 @@ class ApiSettings(Section):
     """Timeout of an API call. PVE's own timeout for other nodes is 30s."""
 
 
-class SshSettings(Section):
+class SshSettings(HostsSection):
     """An optional [SSH key](ssh-key.md), with which qlop notices every change in PVE sooner."""
 
     hosts: Annotated[tuple[str, ...], BeforeValidator(split_list)] = ()

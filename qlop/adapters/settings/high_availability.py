@@ -9,10 +9,10 @@ from pydantic import (
     SecretStr,
 )
 
-from qlop.adapters.settings.values import EtcdEndpoint, Listen, Section, TokenId, split_list
+from qlop.adapters.settings.values import EtcdEndpoint, HostsSection, Listen, TokenId, split_list
 
 
-class StandbySettings(Section):
+class StandbySettings(HostsSection):
     """The other daemon of a [hot standby](standby.md)."""
 
     peer: Listen
@@ -27,7 +27,7 @@ class StandbySettings(Section):
     """File with this secret on one line. Other users must not be able to read it."""
 
 
-class EtcdSettings(Section):
+class EtcdSettings(HostsSection):
     """An etcd cluster for the lease, instead of the directory mapping in PVE."""
 
     endpoints: Annotated[tuple[EtcdEndpoint, ...], BeforeValidator(split_list)] = Field(

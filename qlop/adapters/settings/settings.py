@@ -2,6 +2,7 @@
 
 from datetime import timedelta
 from pathlib import Path
+from typing import override
 
 from pydantic import (
     Field,
@@ -28,7 +29,7 @@ from qlop.adapters.settings.reporting import (
     WebSettings,
 )
 from qlop.adapters.settings.values import Interval, OwnGuest, Section, Span
-from qlop.adapters.system import paths
+from qlop.adapters.system import known_addresses, paths
 from qlop.model.cluster.privileges import LEASE_MAPPING
 from qlop.model.guest.checks_file import CHECKS_FILE
 
@@ -119,6 +120,18 @@ class Settings(Section):
                     " of one user; `qlop setup --standby` prints the steps"
                 )
         return standby
+
+    @override
+    def model_post_init(self, context: object, /) -> None:
+        """Let the sections keep the addresses of their hosts beside the journal."""
+        for section in filter(None, (self.api, self.ssh, self.node_ssh, self.etcd, self.standby)):
+            section.addresses.file = self.journal.with_name(known_addresses.FILE_NAME)
+        hosts = [endpoint.host for endpoint in self.api.endpoints]
+        for ssh in filter(None, (self.ssh, self.node_ssh)):
+            hosts += ssh.hosts
+        if self.etcd is not None:
+            hosts += [member.host for member in self.etcd.endpoints]
+        self.api.addresses.hosts = tuple(hosts)
 
     @property
     def orders_file(self) -> Path:

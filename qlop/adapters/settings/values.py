@@ -11,8 +11,10 @@ from pydantic import (
     BeforeValidator,
     ConfigDict,
     Field,
+    PrivateAttr,
 )
 
+from qlop.adapters.system.known_addresses import KnownAddresses
 from qlop.model import units
 from qlop.model.ids import VmId
 
@@ -145,3 +147,14 @@ class Section(BaseModel):
     """A group of settings. Unknown keys are refused."""
 
     model_config = ConfigDict(frozen=True, extra="forbid", defer_build=True)
+
+
+class HostsSection(Section):
+    """Settings for hosts that qlop must reach even if the name server is down."""
+
+    _addresses: KnownAddresses = PrivateAttr(default_factory=KnownAddresses)
+
+    @property
+    def addresses(self) -> KnownAddresses:
+        """Return where the hosts last answered. Copies of the settings share this."""
+        return self._addresses

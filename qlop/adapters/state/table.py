@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 from enum import Enum
 
+from qlop.adapters.system import known_addresses
 from qlop.model.guest.checks_file import CHECKS_FILE
 
 WATCHER_PREFIX = "watcher-"
@@ -61,6 +62,7 @@ HARDWARE = Kind("watcher-hardware.json", "the disks of watched guests", Copy.NON
 MAINTENANCE = Kind(
     "maintenance.json", "the progress of `qlop maintain` on this machine", Copy.NONE
 )
+ADDRESSES = Kind(known_addresses.FILE_NAME, "where each endpoint last answered", Copy.NONE)
 RUN = Kind("run.json", "that the daemon runs; a normal stop removes it", Copy.NONE)
 WATCHER_RUN = Kind("watcher-run.json", "the same for a watcher", Copy.NONE)
 
@@ -80,6 +82,7 @@ ALL = (
     CHECKS,
     HARDWARE,
     MAINTENANCE,
+    ADDRESSES,
     RUN,
     WATCHER_RUN,
 )

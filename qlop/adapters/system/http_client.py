@@ -13,6 +13,7 @@ from contextlib import asynccontextmanager, contextmanager
 from dataclasses import dataclass
 
 from qlop.adapters.system import progress
+from qlop.adapters.system.known_addresses import KnownAddresses
 
 SILENCE_S = 60.0
 """How long a server may send nothing of a stream."""
@@ -63,15 +64,21 @@ class Client:
         headers: Mapping[str, str] | None = None,
         query: Mapping[str, str] | None = None,
         body: object = None,
+        addresses: KnownAddresses | None = None,
     ) -> Answer:
         """Return the answer, or raise ``HttpError``. A body other than bytes is sent as JSON."""
         import aiohttp  # noqa: PLC0415 - its import would delay every command
 
+        from qlop.adapters.system.known_connector import KnownConnector  # noqa: PLC0415
+
+        connector = None if addresses is None else KnownConnector(addresses)
         data, value = (io.BytesIO(body), None) if isinstance(body, bytes) else (None, body)
         with _own_errors(self.timeout_s):
             async with (
                 progress.within(self.timeout_s),
-                aiohttp.ClientSession(headers=headers, trust_env=self.uses_proxy) as session,
+                aiohttp.ClientSession(
+                    connector=connector, headers=headers, trust_env=self.uses_proxy
+                ) as session,
                 session.request(
                     method,
                     url,

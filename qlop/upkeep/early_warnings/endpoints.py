@@ -77,7 +77,7 @@ async def ask(
     if answer.error is None or (answer.error.kind is ErrorKind.DENIED and not answer.error.status):
         with suppress(OSError, ValueError):
             with progress.waiting():
-                found = await asyncio.to_thread(certificate.fetch, endpoint)
+                found = await asyncio.to_thread(certificate.fetch, endpoint, settings.addresses)
             return replace(answer, certificate=found)
     return answer
 

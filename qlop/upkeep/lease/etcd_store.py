@@ -76,7 +76,12 @@ class EtcdStore:
         url = f"{member.url}/v3/{path}"
         try:
             answer = await HTTP.send(
-                "POST", url, tls=self._context, headers=self._login, body=sent
+                "POST",
+                url,
+                tls=self._context,
+                headers=self._login,
+                body=sent,
+                addresses=self._settings.addresses,
             )
         except http_client.UntrustedError:
             reason = "has a certificate that is not trusted; check etcd.ca_file"

@@ -56,7 +56,7 @@ class PeerLink:
         sent = self._sealed(update, b"")
         url = f"http://{self.settings.peer.authority}{STANDBY_ROUTE}"
         try:
-            answer = await HTTP.send("POST", url, body=sent)
+            answer = await HTTP.send("POST", url, body=sent, addresses=self.settings.addresses)
             if answer.status == HTTPStatus.FORBIDDEN:
                 return Receipt(problem="its standby.lease_token_secret or its version differs")
             return Receipt.model_validate_json(self._opened(answer.body, sent[:_NONCE_BYTES]))

@@ -8,9 +8,11 @@ import pytest
 
 from qlop.adapters.pve.parsers import vmlist
 from qlop.adapters.remote import ssh
+from qlop.adapters.remote.node_shell import NodeShell
 from qlop.adapters.remote.ssh import SshShell
 from qlop.adapters.settings.connections import SshSettings
 from qlop.ports import ErrorKind, PortError
+from tests.adapters.name_server import name_server
 from tests.adapters.remote.sshd import VERSION, VMLIST, Node, keygen, listening
 from tests.time_limits import TIMEOUT_S
 
@@ -56,6 +58,22 @@ def test_both_files_are_printed(node: Node) -> None:
     printed = using(node.settings(), read)
 
     assert printed == VERSION + VMLIST
+
+
+def test_node_is_reached_and_verified_without_the_name_server(node: Node, tmp_path: Path) -> None:
+    known_hosts = tmp_path / "known_hosts"
+    known_hosts.write_text(node.known_hosts.read_text().replace(node.address, "pve1"))
+    settings = node.settings(known_hosts=known_hosts)
+    with name_server(pve1=["127.0.0.9", node.address]) as names:
+        assert using(settings, read, ("pve1",)) == VERSION + VMLIST
+        assert using(settings, read, ("pve1",)) == VERSION + VMLIST
+        names.addresses.clear()
+
+        assert using(settings, read, ("pve1",)) == VERSION + VMLIST
+        maintenance = NodeShell(settings, ["pve1"])
+        assert asyncio.run(maintenance.run("name", timeout_s=TIMEOUT_S)) == VERSION + VMLIST
+        known_hosts.write_text(known_hosts.read_text().replace("pve1", "pve2"))
+        assert refusal(settings, ("pve1",)).kind is ErrorKind.DENIED
 
 
 def test_other_command_is_not_executed(node: Node, tmp_path: Path) -> None:

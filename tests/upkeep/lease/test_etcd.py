@@ -18,6 +18,7 @@ from qlop.adapters.system.tls import client_context
 from qlop.ports import PortError
 from qlop.upkeep.lease.cluster_lease import ClusterLease
 from qlop.upkeep.lease.etcd_store import EtcdStore
+from tests.adapters.name_server import name_server
 from tests.e2e.served import free_port, managed_vm, serve_site, service, spec, wait_until
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(300)]  # a real server
@@ -45,7 +46,7 @@ def etcd(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Given]:
     """Yield the settings. The first of their endpoints is down."""
     create = (
         "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout key -out cert"
-        " -subj /O=test -addext subjectAltName=IP:127.0.0.1"
+        " -subj /O=test -addext subjectAltName=IP:127.0.0.1,DNS:etcd1"
     )
     subprocess.run(create.split(), cwd=tmp_path, check=True, capture_output=True)
     url, peer = f"https://127.0.0.1:{free_port()}", f"http://127.0.0.1:{free_port()}"
@@ -68,6 +69,15 @@ def etcd(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Given]:
 
 def store(etcd: Given, **changes: str | None) -> EtcdStore:
     return EtcdStore(EtcdSettings.model_validate({**etcd, **changes}))
+
+
+def test_lease_is_read_while_the_name_server_is_down(etcd: Given) -> None:
+    by_name = store(etcd, endpoints=etcd["endpoints"].split()[-1].replace("127.0.0.1", "etcd1"))
+    with name_server(etcd1=["127.0.0.1"]) as names:
+        before = asyncio.run(by_name.read())
+        names.addresses.clear()
+
+        assert asyncio.run(by_name.read()) == before
 
 
 def test_one_of_many_daemons_gets_the_lease(etcd: Given, tmp_path: Path) -> None:

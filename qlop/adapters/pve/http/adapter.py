@@ -13,7 +13,8 @@ from requests.adapters import HTTPAdapter
 from urllib3 import HTTPConnectionPool, connection_from_url
 from urllib3.connection import HTTPSConnection
 
-from qlop.adapters.pve.http import tls
+from qlop.adapters.pve.http import no_answer, tls
+from qlop.adapters.settings.connections import ApiSettings
 
 
 class TrustingAdapter(HTTPAdapter):
@@ -23,9 +24,9 @@ class TrustingAdapter(HTTPAdapter):
     that of the next request and its answer, by ``time.monotonic``.
     """
 
-    def __init__(self, context: ssl.SSLContext, pins: tuple[str, ...]) -> None:
+    def __init__(self, context: ssl.SSLContext, settings: ApiSettings) -> None:
         self._context = context
-        self._connection_class = _connection_class(self, pins)
+        self._connection_class = _connection_class(self, settings)
         self._pool: HTTPConnectionPool | None = None
         self._sock: tls.TimedSocket | None = None
         self.sent = False
@@ -115,20 +116,31 @@ class _FinalResponse(HTTPResponse):
             super().begin()
 
 
-def _connection_class(adapter: TrustingAdapter, pins: tuple[str, ...]) -> type[HTTPSConnection]:
+def _connection_class(adapter: TrustingAdapter, settings: ApiSettings) -> type[HTTPSConnection]:
     class Connection(HTTPSConnection):
         response_class: type[HTTPResponse] = _FinalResponse
+
+        @override
+        def _new_conn(self) -> socket.socket:
+            """Choose the address. urllib3 still verifies the certificate against the name."""
+            try:
+                sock = settings.addresses.connect(self._dns_host, self.port, self.timeout)
+            except TimeoutError:
+                raise no_answer.ConnectTimeoutError from None
+            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            return sock
 
         @override
         def connect(self) -> None:
             super().connect()
             assert isinstance(self.sock, ssl.SSLSocket), "there is no proxy"
             try:
-                tls.check_pins(self.sock, pins)
+                tls.check_pins(self.sock, settings.fingerprints)
             except tls.FingerprintError:
                 self.close()
                 raise
             self.is_verified = True
+            settings.addresses.note(self._dns_host, self.sock.getpeername()[0])
 
         @override
         def request(self, *args: Any, **kwargs: Any) -> None:

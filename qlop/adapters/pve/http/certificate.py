@@ -1,7 +1,6 @@
 """Read the certificate of a server before it is trusted, and find out who trusts it."""
 
 import ipaddress
-import socket
 import ssl
 from datetime import datetime
 from pathlib import Path
@@ -12,6 +11,7 @@ from cryptography.x509.oid import ExtensionOID
 
 from qlop.adapters.pve.http import tls
 from qlop.adapters.settings.values import Address
+from qlop.adapters.system.known_addresses import KnownAddresses
 from qlop.adapters.system.tls import unverified_context
 from qlop.model.value_class import value_class
 
@@ -35,13 +35,13 @@ class ServerCertificate:
         return "O=PVE Cluster Manager CA" in self.issuer
 
 
-def fetch(server: Address) -> ServerCertificate:
+def fetch(server: Address, addresses: KnownAddresses | None = None) -> ServerCertificate:
     """Return the certificate of ``server``, without checking it. Nothing is sent to the server.
 
     Raises:
         OSError: if the server does not answer, or has no TLS.
     """
-    content = _handshake(server, unverified_context())
+    content = _handshake(server, unverified_context(), addresses)
     return described(x509.load_der_x509_certificate(content))
 
 
@@ -69,10 +69,12 @@ def is_trusted(server: Address, ca_file: Path | None = None) -> bool:
     return True
 
 
-def _handshake(server: Address, context: ssl.SSLContext) -> bytes:
+def _handshake(
+    server: Address, context: ssl.SSLContext, addresses: KnownAddresses | None = None
+) -> bytes:
     """Return the certificate of ``server`` (DER) after a TLS handshake by ``context``."""
     with (
-        socket.create_connection((server.host, server.port), TIMEOUT_S) as connection,
+        (addresses or KnownAddresses()).connect(server.host, server.port, TIMEOUT_S) as connection,
         context.wrap_socket(connection, server_hostname=server.host) as secured,
     ):
         return secured.getpeercert(binary_form=True) or b""

@@ -20,7 +20,7 @@ from contextlib import closing, contextmanager
 from http.client import HTTPException
 from typing import Any, override
 
-from requests import ConnectTimeout, PreparedRequest, Request, Response, Session
+from requests import PreparedRequest, Request, Response, Session
 from urllib3 import HTTPResponse
 from urllib3.exceptions import HTTPError
 
@@ -173,7 +173,7 @@ class _Session(ProxmoxHttpSession):  # type: ignore[misc] # proxmoxer has no typ
         self._authority = authority
         self._timeout_s = math.inf
         self.trust_env = False  # Do not look for CAs and proxies in the environment.
-        self.adapter = TrustingAdapter(context, settings.fingerprints)
+        self.adapter = TrustingAdapter(context, settings)
         self.mount("https://", self.adapter)
 
     def exchange(self, call: PveCall, timeout_s: float) -> HttpAnswer | NoAnswerError:
@@ -219,8 +219,6 @@ class _Session(ProxmoxHttpSession):  # type: ignore[misc] # proxmoxer has no typ
         """Return the error of a request, which says whether it was sent."""
         if self.adapter.sent:
             return no_answer.lost(call, self._authority, error)
-        if isinstance(error, ConnectTimeout):
-            return no_answer.unsent(self._authority, no_answer.ConnectTimeoutError())
         return no_answer.unsent(self._authority, error)
 
     @override
