@@ -8,6 +8,7 @@ import contextlib
 from dataclasses import dataclass
 from pathlib import Path
 
+from qlop.adapters.settings.git import GitSettings
 from qlop.adapters.settings.settings import Settings
 from qlop.cli.client import daemon_client, daemon_plan
 from qlop.cli.client.daemon_client import DaemonReply
@@ -18,7 +19,6 @@ from qlop.daemon.wiring import manifest_sources
 from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.desired.state import Desired
 from qlop.ports import PortError
-from qlop.sources import git_tree
 
 WAIT_S = 3.0
 """How long the daemon or the git server may take."""
@@ -72,7 +72,7 @@ async def find(
         return None  # The newest commit is planned, or a review has read it.
     with contextlib.suppress(PortError, OSError):
         async with asyncio.timeout(WAIT_S):
-            fetched = await _fetched(settings, commit)
+            fetched = await _fetched(settings.git, commit)
         return await _of_cluster(fetched, planned)
     return None
 
@@ -84,13 +84,11 @@ def _is_other_folder(directory: Path, own: Path) -> bool:
         return False
 
 
-async def _fetched(settings: Settings, commit: str) -> SourceTree:
+async def _fetched(git: GitSettings, commit: str) -> SourceTree:
     """Return the manifests of a commit, by default of the newest one."""
-    if commit and settings.git is not None:
-        return await manifest_sources.fetched_manifests(settings.git, commit)
-    async with manifest_sources.source_for_command(settings) as source:
-        assert isinstance(source, git_tree.GitSource), "the settings have a repository"
-        return await asyncio.to_thread(git_tree.load, source)
+    if commit:
+        return await manifest_sources.fetched_manifests(git, commit)
+    return await manifest_sources.newest_manifests(git)
 
 
 async def _of_cluster(source: Source, planned: Desired) -> Desired | None:

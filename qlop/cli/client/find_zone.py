@@ -46,19 +46,17 @@ def _in_manifests(
     import asyncio
     from concurrent.futures import ThreadPoolExecutor
 
+    from qlop.cli.client import usable_manifests
     from qlop.cli.settings import settings_file
-    from qlop.daemon.wiring.manifest_sources import fetched_manifests
     from qlop.manifest.load import load
     from qlop.sources import tree_process
 
     if directory is not None or options.git_url_of(config, overrides) is None:
         return load(tree_process.load(options.manifests_of(directory, config, overrides))).zone
-    try:
-        git = settings_file.load(
-            file=config, environ=os.environ, overrides=options.overrides_of(overrides)
-        ).settings.git
-    except settings_file.SettingsError:
-        return None
-    assert git is not None, "git.url is set"
+    settings = settings_file.load(
+        file=config, environ=os.environ, overrides=options.overrides_of(overrides)
+    ).settings
     with ThreadPoolExecutor() as thread:  # The command may have an event loop of its own.
-        return load(thread.submit(asyncio.run, fetched_manifests(git, "")).result()).zone
+        tree = thread.submit(asyncio.run, usable_manifests.find(settings)).result()
+    assert tree is not None, "git.url is set"
+    return load(tree).zone

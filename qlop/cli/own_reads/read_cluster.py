@@ -9,7 +9,7 @@ from pathlib import Path
 
 from qlop.adapters.pve.reads.limits import WantedReads
 from qlop.adapters.settings.settings import Settings
-from qlop.cli.client import commit_in_force, daemon_cycle, earlier_manifests
+from qlop.cli.client import daemon_cycle, earlier_manifests, usable_manifests
 from qlop.cli.printing import status_line, terminal
 from qlop.cli.printing.site_zone import SITE_ZONE
 from qlop.cli.printing.terminal import CommandError
@@ -56,7 +56,9 @@ def read(
     """
 
     async def read_all() -> tuple[CycleResult, ObserverCache]:
-        async with for_commands.read_only(settings) as parts:
+        async with for_commands.read_only(
+            settings, await usable_manifests.find(settings)
+        ) as parts:
             parts.cycle_runner.reads.also_read = parts.cycle_runner.reads.also_read.joined(more)
             with status_line.showing(lambda: status_line.reading_text(parts.observer)):
                 return await observe(parts, names), parts.observer.cache
@@ -68,7 +70,9 @@ def read_status(settings: Settings, *, with_snapshots: bool = False) -> CycleRes
     """Return the state of the cluster, with the risks of all guests. It needs no manifests."""
 
     async def read_all() -> CycleResult:
-        async with for_commands.read_only(settings) as parts:
+        async with for_commands.read_only(
+            settings, await usable_manifests.find(settings)
+        ) as parts:
             features = parts.cycle_runner.features
             features.report_risks()
             with status_line.showing(lambda: status_line.reading_text(parts.observer)):
@@ -124,10 +128,10 @@ def read_preview(
 async def read_base(settings: Settings, commit: Commit | None) -> Reading[Desired]:
     """Return the manifests in the settings. They are absent if they are those of ``commit``."""
     try:
-        async with manifest_sources.source_for_command(settings) as source:
-            found = await CachedManifests(source).refresh()
+        source = await manifest_sources.source_for_command(settings)
     except PortError as error:
         return Unknown(str(error))
+    found = await CachedManifests(source).refresh()
     if found.desired is None and settings.git is not None:
         return Unknown(f"the manifests in branch {settings.git.branch} are missing or have errors")
     if found.desired is None:
@@ -172,10 +176,11 @@ def read_more(
 
     Each of them is asked until it has no new question. ``check`` raises an error if the command is not possible. Nothing is changed.
     """
-    tree = commit_in_force.instead_of_newest(settings)
 
     async def read_all() -> CycleResult:
-        async with for_commands.read_only(settings, tree) as parts:
+        async with for_commands.read_only(
+            settings, await usable_manifests.find(settings)
+        ) as parts:
             seen = await observe(parts, names)
             check(seen)
             runner = parts.cycle_runner

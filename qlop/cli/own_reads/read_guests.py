@@ -7,7 +7,7 @@ from functools import partial
 
 from qlop.adapters.pve.reads import guest_reports, reported_addresses
 from qlop.adapters.settings.settings import Settings
-from qlop.cli.client import check_results
+from qlop.cli.client import check_results, usable_manifests
 from qlop.cli.own_reads import read_cluster
 from qlop.cli.printing import status_line
 from qlop.cli.printing.site_zone import SITE_ZONE
@@ -16,7 +16,6 @@ from qlop.cycle.controller import survey
 from qlop.cycle.controller.cycle import CycleResult
 from qlop.daemon.wiring import for_commands
 from qlop.daemon.wiring.components import Components
-from qlop.model.desired.manifest_files import SourceTree
 from qlop.model.ids import VmId
 from qlop.model.plan.questions import NONE, Questions
 from qlop.model.reading import Known
@@ -37,7 +36,6 @@ def read(
     health_of: Callable[[CycleResult], Collection[VmId]] = lambda _: (),
     asks_all_guests: bool = False,
     asks_addresses: bool = False,
-    tree: SourceTree | None = None,
 ) -> CycleResult:
     """Return the state of the cluster. ``check`` and ``ask`` are those of ``read_more``.
 
@@ -48,7 +46,9 @@ def read(
     """
 
     async def read_all() -> CycleResult:
-        async with for_commands.read_only(settings, tree) as parts:
+        async with for_commands.read_only(
+            settings, await usable_manifests.find(settings)
+        ) as parts:
             runner = parts.cycle_runner
             with status_line.showing(lambda: status_line.reading_text(parts.observer)):
                 seen = await _first_look(parts)

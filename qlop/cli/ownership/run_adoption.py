@@ -8,7 +8,7 @@ from functools import partial
 from pathlib import Path
 
 from qlop.adapters.settings.settings import Settings
-from qlop.cli.client import daemon_client
+from qlop.cli.client import daemon_client, usable_manifests
 from qlop.cli.client.daemon_client import DaemonReply
 from qlop.cli.own_reads import own_cycles
 from qlop.cli.printing import terminal
@@ -79,13 +79,14 @@ def run(settings: Settings, order: MarkOrder, title: str) -> MarkResult:
 async def _carry_out(
     settings: Settings, order: MarkOrder, show_done: Callable[[int], None]
 ) -> MarkResult:
+    tree = await usable_manifests.find(settings)
     try:
-        async with for_commands.read_write(settings, lambda _: None, is_cached=True) as parts:
+        async with for_commands.read_write(settings, tree, is_cached=True) as parts:
             return await write_marks(parts, order, show_done)
     except PortError as error:
         if error.kind is not ErrorKind.CONFLICT:  # A conflict means that a daemon is running.
             raise
-    async with for_commands.read_only(settings) as parts:
+    async with for_commands.read_only(settings, tree) as parts:
         last_look = partial(_last_look, settings.socket_file)
         return await await_daemon(parts, order, show_done, last_look)
 

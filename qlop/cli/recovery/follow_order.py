@@ -298,6 +298,7 @@ async def _carry_out(results: _Results, given: OrderOptions, show: Callable[[str
     A backup job must follow the guest in use, or it would delete the good backups of the old one.
     If qlop can't change the job, it protects the restored backup.
     """
+    from qlop.cli.client import usable_manifests
     from qlop.cli.own_reads import own_cycles
     from qlop.daemon.wiring import for_commands
     from qlop.recovery.site_restore.unprotected import unprotected
@@ -306,7 +307,7 @@ async def _carry_out(results: _Results, given: OrderOptions, show: Callable[[str
     restores = (one for one in results.orders if isinstance(one, Restore | UndoRestore | Recreate))
     jobs = {backup_job.job_of(order.service).object_id for order in restores}
     settings = options.settings_of(given.config, given.overrides)
-    async with for_commands.read_write(settings, lambda _: None) as parts:
+    async with for_commands.read_write(settings, await usable_manifests.find(settings)) as parts:
 
         def allow(plan: Plan) -> Plan:
             actions = (

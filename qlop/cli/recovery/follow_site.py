@@ -9,7 +9,7 @@ from typing import Final
 from pydantic import TypeAdapter
 
 from qlop.cli import options, order_options
-from qlop.cli.client import daemon_client
+from qlop.cli.client import daemon_client, usable_manifests
 from qlop.cli.client.daemon_poll import DaemonPoll, WaitEndedError
 from qlop.cli.order_options import OrderOptions
 from qlop.cli.own_reads import own_cycles, read_cluster
@@ -171,7 +171,7 @@ async def _carry_out(
     """Run cycles. They change nothing before the orders, and later only what the plan showed."""
     settings = options.settings_of(given.config, given.overrides)
     shown = ShownWork(plan)
-    async with for_commands.read_write(settings, lambda _: None) as parts:
+    async with for_commands.read_write(settings, await usable_manifests.find(settings)) as parts:
 
         def allow(found: Plan) -> Plan:
             is_allowed = follower.is_given and wait

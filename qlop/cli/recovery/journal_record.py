@@ -6,6 +6,7 @@ from dataclasses import replace
 from typing import Final
 
 from qlop.adapters.settings.settings import Settings
+from qlop.cli.client import usable_manifests
 from qlop.cli.client.daemon_poll import DaemonPoll
 from qlop.cli.own_reads import own_cycles
 from qlop.daemon.wiring import for_commands
@@ -39,6 +40,6 @@ def wait(settings: Settings, is_recorded: Callable[[History], bool]) -> None:
 
 
 async def _observe(settings: Settings, is_over: Callable[[History], bool]) -> None:
-    async with for_commands.read_write(settings, lambda _: None) as parts:
+    async with for_commands.read_write(settings, await usable_manifests.find(settings)) as parts:
         parts.cycle_runner.allow = lambda plan: replace(plan, actions=())
         await own_cycles.run(parts, lambda _: is_over(parts.cycle_runner.history()))

@@ -6,7 +6,6 @@ from dataclasses import replace
 from qlop.adapters.settings.settings import Settings
 from qlop.adapters.state.store import StateStore
 from qlop.cli import order_options
-from qlop.cli.client import commit_in_force
 from qlop.cli.order_options import OrderOptions
 from qlop.cli.own_reads import read_guests
 from qlop.cycle.controller.checks_file import ChecksFileWatch
@@ -47,7 +46,6 @@ def read(
         settings,
         needs_risks=_has_unmanaged_guests,
         check=check,
-        tree=commit_in_force.instead_of_newest(settings),
         ask=lambda seen: ask(completed(seen)),
         health_of=lambda seen: health_of(completed(seen)),
     )

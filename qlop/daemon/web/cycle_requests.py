@@ -2,7 +2,6 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
-from datetime import datetime
 
 from aiohttp import web
 
@@ -38,10 +37,10 @@ def add_route(
             for vmid in _vmids_named(control.view(), name):
                 await read_config(vmid)  # PVE logs no edits of containers.
 
-        asked_at = control.view().now
+        before = control.view()
         if await refresh():
             return text_answer("The daemon lacks the newest manifests.\n", 409)
-        view = await _after_cycle(control, asked_at)
+        view = await _after_cycle(control, before)
         result = _whole_result(view) if view is not None else None
         if result is None:
             return text_answer("The daemon has not just read the whole cluster.\n", 409)
@@ -61,11 +60,12 @@ def _vmids_named(view: View, name: str) -> set[VmId]:
     return set(filter(None, (named.vmid, named.unmanaged_vmid, *of_service)))
 
 
-async def _after_cycle(control: Control, since: datetime) -> View | None:
-    """Return the view with a cycle that has begun since then, None if that takes too long."""
+async def _after_cycle(control: Control, before: View) -> View | None:
+    """Return the view with a cycle that has begun after ``before``, None if that takes too long."""
     for _ in range(round(CYCLE_S / POLL_S)):
         view = control.view()
-        if view.status is not None and view.status.at >= since:
+        is_new = view.inputs is not before.inputs  # The last cycle may have the same time.
+        if is_new and view.status is not None and view.status.at >= before.now:
             return view
         await asyncio.sleep(POLL_S)
     return None

@@ -28,22 +28,26 @@ async def read_only(
     Raises:
         PortError: if the journal exists and can't be read.
     """
-    async with source_for_command(settings, tree) as source:
-        ledger, manifests = ledger_in_memory(settings), CachedManifests(source)
-        with open_api(settings, None) as api:
-            parts = assemble(
-                settings, api, ledger, lambda _: None, manifests=manifests, clock=SystemClock()
-            )
-            parts.cycle_runner.order_watch.newly_named()  # No guest was read, so none is outdated.
-            try:
-                yield parts
-            finally:
-                await parts.close()
+    manifests = CachedManifests(tree or await source_for_command(settings))
+    ledger = ledger_in_memory(settings)
+    with open_api(settings, None) as api:
+        parts = assemble(
+            settings, api, ledger, lambda _: None, manifests=manifests, clock=SystemClock()
+        )
+        parts.cycle_runner.order_watch.newly_named()  # No guest was read, so none is outdated.
+        try:
+            yield parts
+        finally:
+            await parts.close()
 
 
 @asynccontextmanager
 async def read_write(
-    settings: Settings, on_event: Callable[[Event], None], *, is_cached: bool = False
+    settings: Settings,
+    tree: SourceTree | None = None,
+    *,
+    on_event: Callable[[Event], None] = lambda _: None,
+    is_cached: bool = False,
 ) -> AsyncIterator[Components]:
     """Yield components that can change the cluster. They hold the lease until the context ends.
 
@@ -78,7 +82,7 @@ async def read_write(
         async with (
             nullcontext(CachedManifests(settings.desired_state))
             if is_cached and settings.git is None
-            else manifests_for_command(settings) as manifests,
+            else manifests_for_command(settings, tree) as manifests,
             cluster_lease(settings, metrics) as shared,
             lease_setup.for_command(shared),
         ):

@@ -32,36 +32,40 @@ if TYPE_CHECKING:
 
 
 @asynccontextmanager
-async def manifests_for_command(settings: Settings) -> AsyncIterator[ManifestProcess]:
-    """Yield a reader for the manifests that ends soon if they can't be read."""
-    async with source_for_command(settings) as source:
-        with contextlib.closing(ManifestProcess(source, deadline_s=COMMAND_DEADLINE_S)) as found:
-            yield found
-
-
-@asynccontextmanager
-async def source_for_command(
+async def manifests_for_command(
     settings: Settings, tree: SourceTree | None = None
-) -> AsyncIterator[Source]:
-    """Yield the place of the manifests, or ``tree`` if it is given.
+) -> AsyncIterator[ManifestProcess]:
+    """Yield a reader for the manifests that ends soon if they can't be read."""
+    source = tree or await source_for_command(settings)
+    with contextlib.closing(ManifestProcess(source, deadline_s=COMMAND_DEADLINE_S)) as found:
+        yield found
+
+
+async def source_for_command(settings: Settings) -> Source:
+    """Return the directory of the manifests, or the result of ``newest_manifests``."""
+    return await newest_manifests(settings.git) if settings.git else settings.desired_state
+
+
+async def newest_manifests(settings: GitSettings, limit_s: float | None = None) -> SourceTree:
+    """Return the manifests of the newest commit.
 
     A command has its own copy of a git repository. It may run as another user than the daemon.
 
     Raises:
-        PortError: if the repository can't be fetched.
+        PortError: if the repository can't be fetched within ``limit_s``.
     """
-    if settings.git is None or tree is not None:
-        yield tree or settings.desired_state
-        return
     with tempfile.TemporaryDirectory(prefix="qlop-") as directory:
-        mirror = GitMirror(settings.git, Path(directory))
+        mirror = GitMirror(settings, Path(directory))
         try:
-            await mirror.fetch()
+            await asyncio.wait_for(mirror.fetch(), limit_s)
+        except TimeoutError:
+            text = f"{settings.url} has not answered within {limit_s:.0f} s."
+            raise PortError(ErrorKind.TRANSIENT, text) from None
         except GitError as error:
-            message = f"{settings.git.url} can't be used: {error}"
+            message = f"{settings.url} can't be used: {error}"
             text = f"{message} {error.hint}" if error.hint else message
             raise PortError(ErrorKind.TRANSIENT, text) from error
-        yield mirror.source
+        return await asyncio.to_thread(git_tree.load, mirror.source)
 
 
 async def fetched_manifests(settings: GitSettings, revision: str) -> SourceTree:

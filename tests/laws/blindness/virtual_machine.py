@@ -109,7 +109,7 @@ class Machine:
 
         async def both() -> None:
             settings = options.settings_of(self.root / "qlop.yaml", None)
-            async with for_commands.read_write(settings, lambda _: None) as parts:
+            async with for_commands.read_write(settings) as parts:
                 work = parts.run(
                     on_cycle=lambda one, _: cycles.append(one), on_error=errors.append
                 )
@@ -142,7 +142,7 @@ class Machine:
             return _manifests(tree.files, () if tree.files else tree.findings)
 
         @contextlib.asynccontextmanager
-        async def opened_manifests(_: object) -> AsyncIterator[Manifests]:
+        async def opened_manifests(*_: object) -> AsyncIterator[Manifests]:
             yield manifests()
 
         class Datetime(datetime, metaclass=_AnyDatetime):

@@ -116,7 +116,7 @@ async def _apply(settings: Settings, saved: SavedPlan | None, progress: Progress
         activity.record()
         progress.event(event)
 
-    async with for_commands.read_write(settings, on_event) as parts:
+    async with for_commands.read_write(settings, on_event=on_event) as parts:
         return await run_cycles(parts, saved, activity, progress.cycle)
 
 

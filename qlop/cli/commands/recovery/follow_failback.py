@@ -7,6 +7,7 @@ from functools import partial
 from typing import Final
 
 from qlop.cli import options
+from qlop.cli.client import usable_manifests
 from qlop.cli.client.daemon_poll import DaemonPoll
 from qlop.cli.commands.features.drain import progress as drain_progress
 from qlop.cli.commands.features.drain.progress import Consent
@@ -109,7 +110,7 @@ async def _carry_out(agreed: Failback, consent: Consent) -> NodeDrain | None:
     settings = options.settings_of(consent.given.config, consent.given.overrides)
     drain = None
     active_at = time.monotonic()
-    async with for_commands.read_write(settings, lambda _: None) as parts:
+    async with for_commands.read_write(settings, await usable_manifests.find(settings)) as parts:
 
         def is_over(result: CycleResult) -> bool:
             nonlocal drain, active_at

@@ -205,13 +205,15 @@ async def read_with(
     Raises:
         CommandError: if the cluster can't be read completely, or the manifests have errors.
     """
+    from qlop.cli.client import usable_manifests
     from qlop.cli.own_reads import read_cluster
     from qlop.daemon.wiring import for_commands
     from qlop.prediction.preview import problem_of
 
     assumed = orders_of(not_revoked([*order_options.active_orders(given), *orders]))
 
-    async with for_commands.read_only(options.settings_of(given.config, given.overrides)) as parts:
+    settings = options.settings_of(given.config, given.overrides)
+    async with for_commands.read_only(settings, await usable_manifests.find(settings)) as parts:
         parts.cycle_runner.order_watch.read_orders = lambda: assumed
         result = await read_cluster.observe(parts, names)
     if (problem := problem_of(result)) or result.inputs is None or result.plan is None:
