@@ -174,7 +174,9 @@ class GitCopy:
         except GitError as error:
             if error.code == git_process.TOO_LARGE:
                 await self._discard_fetched()
-            hint = git_hints.hint_for(error, self.settings.url, self.directory)
+            hint = git_hints.hint_for(
+                error, self.settings.url, self.directory, self.settings.key_file
+            )
             raise GitError(str(error), hint, code=error.code, output=error.output) from error
         # Git can refuse a ref and still exit with 0. It lists each ref that it has delivered.
         if not is_pattern and not (self.repository / "FETCH_HEAD").stat().st_size:

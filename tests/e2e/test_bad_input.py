@@ -6,12 +6,14 @@ import ssl
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
+from dataclasses import replace
 from pathlib import Path
 from typing import override
 
 import pytest
 
 from pvesim.cluster import Cluster
+from pvesim.cluster_spec import AclSpec, UserSpec
 from pvesim.http import tls
 from pvesim.http.server import SimServer
 from tests.e2e.served import (
@@ -44,6 +46,25 @@ def site(tmp_path: Path) -> Iterator[Site]:
     with serve_site(tmp_path, spec(STEADY_GUEST), speed=10) as found:
         found.declare(STEADY)
         yield found
+
+
+def test_token_of_a_user_with_a_mail_address_is_no_bad_input(tmp_path: Path) -> None:
+    user, secret = "ani@example.org@entra", "11111111-2222-3333-4444-555555555555"
+    cluster = spec(STEADY_GUEST)
+    cluster = replace(
+        cluster,
+        users=(*cluster.users, UserSpec(userid=user, tokens={"qlop": secret})),
+        acl=(*cluster.acl, AclSpec(path="/", who=user, role="PVEAuditor")),
+    )
+    with serve_site(tmp_path, cluster) as site:
+        site.declare(STEADY)
+        site.environment.pop("QLOP_API_TOKEN_SECRET_FILE", None)
+        site.environment |= {"QLOP_API_TOKEN_ID": f"{user}!qlop", "QLOP_API_TOKEN_SECRET": secret}
+
+        listed = site.qlop("guests")
+
+    assert listed.returncode == 0, listed.stderr
+    assert "steady" in listed.stdout
 
 
 BAD_MANIFESTS = [

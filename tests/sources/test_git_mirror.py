@@ -4,6 +4,7 @@ import asyncio
 import os
 import shutil
 import stat
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -86,6 +87,42 @@ def test_commit_is_fetched_over_ssh_only_from_the_known_server(
         error = refusal(mirror)
     assert "Host key verification failed" in str(error)
     assert f"git.known_hosts: `ssh-keyscan -p {running.port} 127.0.0.1`" in error.hint
+
+
+def add_passphrase(key: Path) -> None:
+    subprocess.run(["ssh-keygen", "-qp", "-P", "", "-N", "longphrase", "-f", key], check=True)
+
+
+def replace_key(key: Path) -> None:
+    shutil.copy(sshd.keygen(key.with_name("other")), key)
+
+
+@pytest.mark.parametrize(
+    ("change", "advice"),
+    [
+        pytest.param(lambda key: key.write_text(key.read_text().rstrip()), "load", id="no-end"),
+        pytest.param(
+            lambda key: key.write_text(key.read_text(), newline="\r\n"), "load", id="crlf"
+        ),
+        pytest.param(lambda key: key.chmod(0o644), "bad permissions", id="public"),
+        pytest.param(Path.unlink, "No such file", id="missing"),
+        pytest.param(add_passphrase, "incorrect passphrase", id="passphrase"),
+        pytest.param(replace_key, "as a deploy key", id="unknown-to-the-server"),
+    ],
+)
+def test_refused_login_has_its_real_reason(tmp_path, clone, change, advice) -> None:
+    (server := tmp_path / "server").mkdir()
+    with sshd.listening(server, "restrict") as running:
+        url = f"ssh://{running.login().user}@127.0.0.1:{running.port}{clone.origin}"
+        shutil.copy(running.key_file, key := tmp_path / "key")
+        mirror = mirror_of(tmp_path, url, key_file=key, known_hosts=running.known_hosts)
+        fetch(mirror)
+        change(key)
+
+        error = refusal(mirror)
+
+    assert advice in error.hint
+    assert ("as a deploy key" in error.hint) is (change is replace_key)
 
 
 def test_commit_is_fetched_over_https_with_a_token(
@@ -313,7 +350,15 @@ def test_any_revision_can_be_read_without_using_it(tmp_path: Path, clone: Clone)
     assert "a.yaml" not in text_of(mirror)
     assert git_tree.load(asyncio.run(mirror.ask(commit[:9]))).commit is not None
 
-    for wrong in ("no-such-branch", "--upload-pack=touch x", "a:b", ""):
+    for wrong in (
+        "no-such-branch",
+        "--upload-pack=touch x",
+        "a:b",
+        "",
+        "m*",
+        "\ud800",
+        "a" * 10**6,
+    ):
         with pytest.raises(GitError):
             asyncio.run(mirror.ask(wrong))
 

@@ -177,6 +177,14 @@ def test_hint_fits_the_address(url, message, part):
     assert part in git_hints.hint_for(GitError(message), url, Path())
 
 
+@pytest.mark.parametrize(
+    ("message", "key"),
+    [("unable to read /srv/a.git: Permission denied", None), ("Connection refused", Path("none"))],
+)
+def test_unknown_refusal_gets_no_guess(message, key):
+    assert git_hints.hint_for(GitError(message), "/srv/a.git", Path(), key) == ""
+
+
 def test_redirect_of_a_complete_address_is_a_move():
     error = GitError("The requested URL returned error: 301")
 

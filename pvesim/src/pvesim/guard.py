@@ -147,7 +147,7 @@ def _userid_param(world: World, what: str, who: Identity, values: Mapping[str, J
         if userid != who.full:  # A token is not its user.
             raise denied("user != " + userid)
         return
-    realm = userid.partition("@")[2]
+    realm = userid.rpartition("@")[2]
     if not world.access.may(who, f"/access/realm/{realm}", what):
         raise denied(f"/access/realm/{realm}, {what}")
 

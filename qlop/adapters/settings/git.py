@@ -18,9 +18,10 @@ from qlop.adapters.settings.values import Section, Span, split_list
 FLEET_NAME = r"[a-z0-9][a-z0-9-]{0,62}"
 _SCP_URL = re.compile(r"[A-Za-z0-9._-]+@[A-Za-z0-9.-]+:[^\s]+")
 """The short form of SSH: ``git@host:path``."""
-_REF = re.compile(
-    r"(?!.*(\.\.|//|@\{|\.lock(/|$)))[A-Za-z0-9_][^\s~^:?*\[\\\x00-\x1f\x7f]*(?<![/.])"
+REF_NAME = re.compile(
+    r"(?![-./]|.*(\.\.|//|@\{|\.lock(/|$)))[^ ~^:?*\[\\\x00-\x1f\x7f\ud800-\udfff]{1,1000}(?<![/.])"
 )
+"""The rule of ``git check-ref-format``. Git would read other names as options or patterns."""
 OWNER_AND_NAME = 2
 """The names in the address of a repository. There may be others before them."""
 SPACE = 0x20
@@ -65,7 +66,7 @@ def _parse_web_address(value: object) -> object:
 
 
 def _parse_ref(value: object) -> object:
-    if isinstance(value, str) and not _REF.fullmatch(value):
+    if isinstance(value, str) and not REF_NAME.fullmatch(value):
         raise ValueError(f"{value!r} is not a valid name of a branch or tag")
     return value
 

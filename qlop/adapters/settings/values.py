@@ -25,7 +25,8 @@ SPAN_MIN = timedelta(seconds=1)
 """The minimum interval and timeout. A shorter one probably has the wrong unit."""
 INTERVAL_MAX = timedelta(minutes=2)
 """systemd restarts the daemon if no cycle finishes within five minutes."""
-_TOKEN_ID = re.compile(r"[^@!/:\s]+@[A-Za-z][A-Za-z0-9._-]+![A-Za-z][A-Za-z0-9._-]+")
+_TOKEN_ID = re.compile(r"[^!/:\s]+@[A-Za-z][A-Za-z0-9._-]+![A-Za-z][A-Za-z0-9._-]+")
+"""PVE also allows ``!`` in the name of a user. qlop would split the id there."""
 _HEX_SHA256 = re.compile(r"[0-9A-F]{64}")
 
 

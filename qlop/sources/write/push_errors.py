@@ -34,6 +34,7 @@ _LASTING: Final = {
 }
 """What a person can do about refusals that more rights for qlop would not end."""
 _LOCK: Final = re.compile(r"'([\w./ -]+\.lock)': File exists")
+_IN_THE_WAY: Final = re.compile(r"'refs/heads/(\S+)' exists; cannot create")
 _REJECTED: Final = re.compile(r"\[remote rejected\].*?\((.*)\)")
 _DECORATION: Final = re.compile(
     r"^((remote|error|fatal|gitea|forgejo|gitlab): *|[-=* ]+)*", re.IGNORECASE
@@ -73,8 +74,10 @@ def explained(
     if rejected and "checked out" in rejected[1]:
         message = f"The {git.ref_text} is checked out in {git.url}, so git accepts no push to it."
         hint = "Set git.url to a bare repository, or name this folder in desired_state instead."
+    elif other := _IN_THE_WAY.search(reason):
+        hint = f"Rename or delete the branch {other[1]} on the git server."
     elif rejected and not _NO_RIGHT.search(said):
-        hint = "Let the server accept qlop's own branches, qlop/*, or turn keep.write off."
+        hint = "Remove the reason that the server gives, or turn keep.write off."
     elif _NO_RIGHT.search(said) or "couldn't find remote ref" in said:
         hint = sentence(error.hint) if error.hint else _access_hint(git)
     else:

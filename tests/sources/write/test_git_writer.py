@@ -250,7 +250,7 @@ def test_kill_after_each_step_leads_to_one_commit(clone: Clone, tmp_path: Path) 
 @pytest.mark.parametrize(
     ("form", "reason", "advice"),
     [
-        (HOOK, "branch main is protected from unverified commit 1a", "qlop's own branches"),
+        (HOOK, "branch main is protected from unverified commit 1a", "the reason that the server"),
         (SSH, "Repo: it/cluster is archived", "Unarchive it"),
         (SSH, "Your SSH key has expired", "Create a new key"),
         (SSH, "The project you were looking for could not be found", "Check git.url"),

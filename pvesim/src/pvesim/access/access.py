@@ -48,7 +48,7 @@ def users(call: Call) -> Json:
             "expire": user.expire,
             **user.settings,
         }
-        realm = user.userid.partition("@")[2]
+        realm = user.userid.rpartition("@")[2]
         if realm in {"pam", "pve"}:
             row["realm-type"] = realm
         if call.flag("full"):
