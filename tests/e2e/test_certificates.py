@@ -23,6 +23,7 @@ from pvesim.messages import SimRequest
 from qlop.adapters.pve.http import tls
 from qlop.cli.settings import settings_file
 from qlop.model.messages.remedy import commands_in
+from qlop.model.times.local_time import utc_text
 from qlop.upkeep.early_warnings import endpoints
 from tests.e2e.commands import qlop
 from tests.simulated import node_commands
@@ -39,9 +40,13 @@ class Authority:
     def __init__(self, name):
         self.key = ec.generate_private_key(ec.SECP256R1())
         self.name = x509.Name.from_rfc4514_string(f"O={name}")
+        self.pem = self.own_certificate(999)
+
+    def own_certificate(self, days):
+        """Return a certificate of this CA. PVE renews it with the same name and key."""
         signs = x509.KeyUsage(False, False, False, False, False, True, True, False, False)
-        own = self.sign(self.name, self.key, 999, x509.BasicConstraints(True, None), signs)
-        self.pem = own.public_bytes(Encoding.PEM).decode()
+        own = self.sign(self.name, self.key, days, x509.BasicConstraints(True, None), signs)
+        return own.public_bytes(Encoding.PEM).decode()
 
     def sign(self, name, key, days, *extensions):
         new = (
@@ -218,6 +223,41 @@ def test_pin_is_announced_and_reported_before_pve_would_renew(nodes):
     (nodes.directory / "system.pem").write_text(PRIVATE.pem)
     nodes.setup(remedy=soon.hint)
     assert (nodes.api.fingerprints, nodes.warnings()) == ((), [])
+
+
+@pytest.mark.parametrize(
+    ("days", "code", "text"),
+    [(2, "certificate-expires", "is valid until"), (-9, "endpoint-refused", "expired at")],
+)
+def test_end_of_the_copied_ca_is_named_and_setup_mends_it(nodes, days, code, text):
+    nodes.setup()
+    nodes.api.ca_file.write_text(OWN.own_certificate(11))
+    assert nodes.warnings() == []
+    assert f"valid until {utc_text(NOW + timedelta(days=11))}" in nodes.qlop("doctor")
+    nodes.api.ca_file.write_text(OWN.own_certificate(days))
+
+    warning, *_ = nodes.warnings()
+
+    end = utc_text(NOW + timedelta(days=days))
+    assert warning.code == code
+    assert f"its CA, O=PVE Cluster Manager CA, {text} {end}" in warning.detail
+    assert warning.detail in nodes.qlop("doctor")
+    assert [one.words[:2] for one in commands_in(warning.hint)] == [("qlop", "setup")]
+    nodes.setup(remedy=warning.hint)
+    assert nodes.warnings() == []
+
+
+def test_end_of_a_private_ca_needs_its_new_certificate(nodes):
+    nodes.issue(PRIVATE)
+    (nodes.directory / "system.pem").write_text(PRIVATE.own_certificate(2))
+    nodes.setup()
+
+    warning, *_ = nodes.warnings()
+
+    assert "its CA, O=Hospital, is valid until" in warning.detail
+    assert "Get the new certificate of this CA" in nodes.qlop("doctor")
+    nodes.issue(PRIVATE, ["pve1"], days=1)
+    assert "CA" not in nodes.warnings()[0].detail
 
 
 def test_expired_token_gets_a_new_date(nodes):

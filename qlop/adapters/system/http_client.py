@@ -14,6 +14,7 @@ from dataclasses import dataclass
 
 from qlop.adapters.system import progress
 from qlop.adapters.system.known_addresses import KnownAddresses
+from qlop.adapters.system.tls import client_context
 
 SILENCE_S = 60.0
 """How long a server may send nothing of a stream."""
@@ -117,6 +118,7 @@ async def stream(url: str, *, uses_proxy: bool, may_downgrade: bool) -> AsyncIte
     import aiohttp  # noqa: PLC0415 - its import would delay every command
     from yarl import URL  # noqa: PLC0415
 
+    tls = await asyncio.to_thread(client_context, None)
     async with aiohttp.ClientSession(
         headers={"Accept-Encoding": "identity", "User-Agent": "qlop"},
         timeout=aiohttp.ClientTimeout(connect=SILENCE_S, sock_read=SILENCE_S),
@@ -127,7 +129,7 @@ async def stream(url: str, *, uses_proxy: bool, may_downgrade: bool) -> AsyncIte
         with _own_errors(SILENCE_S):
             target = URL(url, encoded=True)  # Another encoding would break a signed URL.
             for _ in range(_REDIRECTS_MAX):
-                answer = await session.get(target, allow_redirects=False)
+                answer = await session.get(target, ssl=tls, allow_redirects=False)
                 if answer.status // 100 != 3 or "Location" not in answer.headers:
                     break
                 answer.close()

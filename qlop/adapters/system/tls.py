@@ -10,7 +10,11 @@ def client_context(ca_file: Path | None) -> ssl.SSLContext:
     By default, Python requires extensions that the certificates of PVE and of many private CAs lack.
     Browsers don't, and neither does this context. Signatures, names and dates are verified.
     """
-    context = ssl.create_default_context(cafile=ca_file)
+    return like_browsers(ssl.create_default_context(cafile=ca_file))
+
+
+def like_browsers(context: ssl.SSLContext) -> ssl.SSLContext:
+    """Return ``context`` with the rule of ``client_context``."""
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     return context
 

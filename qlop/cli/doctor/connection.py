@@ -82,7 +82,8 @@ def _certificate_result(answer: Answer, *, is_pinned: bool) -> CheckResult:
         return passed(f"{answer.endpoint.url} answers: PVE {version}")
     certificate = "pinned certificate" if is_pinned else "certificate"
     text = f"{answer.endpoint.url} answers: PVE {version}, {certificate}"
-    return passed(f"{text} valid until {utc_text(answer.certificate.expires_at)}")
+    first = answer.ending_ca or answer.certificate
+    return passed(f"{text} valid until {utc_text(first.expires_at)}")
 
 
 def _clock_results(clock: ClusterClock) -> list[CheckResult]:

@@ -22,6 +22,7 @@ import apprise
 from apprise.conversion import convert_between
 from apprise.plugins.ntfy import NotifyNtfy
 
+from qlop.adapters.system.tls import like_browsers
 from qlop.model.bugs import origin_of
 from qlop.reporting.notify.parts import Parts, Refused
 
@@ -43,6 +44,11 @@ def main() -> None:
     if authorities := ssl.get_default_verify_paths().cafile:
         # Otherwise requests would ignore a private CA that is installed on this machine.
         os.environ.setdefault("REQUESTS_CA_BUNDLE", authorities)
+    # apprise takes no context, and each of its libraries creates its own.
+    wrap = ssl.SSLContext.wrap_socket
+    ssl.SSLContext.wrap_socket = lambda context, *args, **kwargs: wrap(
+        like_browsers(context), *args, **kwargs
+    )  # type: ignore[method-assign,assignment]
     try:
         with contextlib.redirect_stdout(sys.stderr):
             failure = send(request["url"], request["message"])

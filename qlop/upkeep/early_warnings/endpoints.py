@@ -57,6 +57,8 @@ class Answer:
     version: tuple[int, int, int] | None = None
     error: PortError | None = None
     certificate: ServerCertificate | None = None
+    ending_ca: ServerCertificate | None = None
+    """The certificate of the verified chain that ends first, None if that is the node's own."""
 
     @property
     def is_refused(self) -> bool:
@@ -77,8 +79,10 @@ async def ask(
     if answer.error is None or (answer.error.kind is ErrorKind.DENIED and not answer.error.status):
         with suppress(OSError, ValueError):
             with progress.waiting():
-                found = await asyncio.to_thread(certificate.fetch, endpoint, settings.addresses)
-            return replace(answer, certificate=found)
+                chain = await asyncio.to_thread(certificate.chain_of, endpoint, settings)
+            first = min(chain, key=lambda link: link.expires_at)
+            ending_ca = None if first is chain[0] else first
+            return replace(answer, certificate=chain[0], ending_ca=ending_ca)
     return answer
 
 
@@ -108,6 +112,7 @@ async def _version(settings: ApiSettings, endpoint: Address, clock: ClusterClock
 def warnings(answer: Answer, settings: ApiSettings, now: datetime) -> tuple[Finding, ...]:
     """Return the warning about an endpoint that is refused, or soon will be."""
     endpoint, found = answer.endpoint, answer.certificate
+    ca = answer.ending_ca
     if answer.is_refused:
         detail = f"{REFUSED}."
         remedy = Remedy(
@@ -120,7 +125,11 @@ def warnings(answer: Answer, settings: ApiSettings, now: datetime) -> tuple[Find
     elif found is None:
         return ()
     elif answer.error is None:
+        if ca is not None and ca.expires_at - now < _notice(ca):
+            return _expires(endpoint, *_end_of_ca(ca, "is valid until", endpoint, settings))
         return _of_expiry(endpoint, found, settings, now)
+    elif ca is not None and ca.expires_at < now:
+        detail, remedy = _end_of_ca(ca, "expired at", endpoint, settings)
     else:
         detail, remedy = _distrust(endpoint, found, settings, now)
     title = f"qlop can't use {endpoint.url}"
@@ -157,8 +166,7 @@ def _distrust(
 def _of_expiry(
     endpoint: Address, found: ServerCertificate, settings: ApiSettings, now: datetime
 ) -> tuple[Finding, ...]:
-    life = found.expires_at - found.begins_at
-    notice = life / 4 if life <= SHORT_LIFE else NOTICE
+    notice = _notice(found)
     detail, remedy = f"it is valid until {utc_text(found.expires_at)}.", _renewal(found)
     if settings.fingerprints:
         early = OWN_RENEWAL if found.is_of_cluster else ACME_RENEWAL
@@ -170,6 +178,26 @@ def _of_expiry(
         remedy = Remedy(remedy, " Then run ", setup_again(endpoint, settings.token_id), _MANUAL)
     if found.expires_at - now >= notice:
         return ()
+    return _expires(endpoint, detail, remedy)
+
+
+def _notice(certificate: ServerCertificate) -> timedelta:
+    life = certificate.expires_at - certificate.begins_at
+    return life / 4 if life <= SHORT_LIFE else NOTICE
+
+
+def _end_of_ca(
+    ca: ServerCertificate, verb: str, endpoint: Address, settings: ApiSettings
+) -> tuple[str, Remedy]:
+    """Return the end of a CA, and the remedy. PVE renews its own CA two years before the end."""
+    step = "Get the new certificate of this CA, and install it on the nodes and here. Then run "
+    if ca.is_of_cluster:
+        step = "qlop has an old copy of it. To get the new one, run "
+    detail = f"the certificate of its CA, {ca.subject}, {verb} {utc_text(ca.expires_at)}."
+    return detail, Remedy(step, setup_again(endpoint, settings.token_id), _MANUAL)
+
+
+def _expires(endpoint: Address, detail: str, remedy: Remedy) -> tuple[Finding, ...]:
     title = f"The certificate of {endpoint.url} expires"
     return (
         titled_warning(

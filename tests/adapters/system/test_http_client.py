@@ -85,6 +85,19 @@ async def test_invalid_request_is_not_quoted(scheme: str, token: str) -> None:
             await get(f"{scheme}://{HOST}:{port}", token=token)
 
 
+def test_download_accepts_a_ca_without_key_usage(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def status_of(url: str) -> int:
+        async with http_client.stream(url, uses_proxy=False, may_downgrade=False) as body:
+            return body.status
+
+    certificate = https_server.make_certificate(tmp_path)
+    monkeypatch.setenv("SSL_CERT_FILE", str(certificate.ca_file))
+    with https_server.serving(certificate, lambda _: https_server.Answer()) as server:
+        assert asyncio.run(status_of(f"https://{server.authority}")) == 200
+
+
 def test_certificate_is_verified(tmp_path: Path) -> None:
     certificate = https_server.make_certificate(tmp_path)
     with https_server.serving(certificate, lambda _: https_server.Answer()) as server:

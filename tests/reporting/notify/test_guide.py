@@ -1,7 +1,9 @@
 """The URLs of the guide work with real servers, and the daemon uses them."""
 
+import json
 import re
 import socket
+import subprocess
 from dataclasses import replace
 from pathlib import Path
 from urllib.parse import quote
@@ -20,6 +22,7 @@ from tests.e2e.served import free_port, managed_vm, run_daemon, serve_site, serv
 from tests.guides.guide import Guide
 from tests.guides.shell import Shell
 from tests.reporting.notify.receivers import PASSWORD, TOKEN, mail_server, webhook
+from tests.warm_start import programs
 
 pytestmark = [
     pytest.mark.real,
@@ -75,6 +78,22 @@ def test_failures_have_a_reason(certificate: Certificate) -> None:
             assert "not trusted" in worker.send(url, MESSAGE)
 
     assert (mails, bodies) == ([], [])
+
+
+@pytest.mark.usefixtures("certificate")
+def test_ca_without_key_usage_is_accepted_only_if_it_is_installed(tmp_path: Path) -> None:
+    def failure_of(url: str) -> str:
+        request = json.dumps({"url": url, "message": MESSAGE}).encode()
+        answer = subprocess.check_output([programs.python(), "-m", worker.__name__], input=request)
+        return str(json.loads(answer)[0])
+
+    plain, port = make_certificate(tmp_path), free_port()
+    with mail_server(plain, port) as mails, webhook(plain) as (hook, bodies):
+        assert [failure_of(mail_url(port)), failure_of(hook_url(hook))] == ["", ""]
+        make_certificate(tmp_path)
+        assert "not trusted" in failure_of(hook_url(hook))
+
+    assert (len(mails), len(bodies)) == (1, 1)
 
 
 def test_telegram_gets_escaped_text_within_its_limit(

@@ -2,6 +2,7 @@
 
 import ipaddress
 import ssl
+from contextlib import suppress
 from datetime import datetime
 from pathlib import Path
 
@@ -10,12 +11,15 @@ from cryptography.hazmat.primitives.serialization import Encoding
 from cryptography.x509.oid import ExtensionOID
 
 from qlop.adapters.pve.http import tls
+from qlop.adapters.settings.connections import ApiSettings
 from qlop.adapters.settings.values import Address
 from qlop.adapters.system.known_addresses import KnownAddresses
 from qlop.adapters.system.tls import unverified_context
 from qlop.model.value_class import value_class
 
 TIMEOUT_S = 3.0
+_NO_CHECK_TIME = 0x200000
+"""``X509_V_FLAG_NO_CHECK_TIME`` of OpenSSL."""
 
 
 @value_class
@@ -28,6 +32,7 @@ class ServerCertificate:
     begins_at: datetime
     expires_at: datetime
     issuer: str
+    subject: str = ""
 
     @property
     def is_of_cluster(self) -> bool:
@@ -35,14 +40,28 @@ class ServerCertificate:
         return "O=PVE Cluster Manager CA" in self.issuer
 
 
-def fetch(server: Address, addresses: KnownAddresses | None = None) -> ServerCertificate:
+def fetch(server: Address) -> ServerCertificate:
     """Return the certificate of ``server``, without checking it. Nothing is sent to the server.
 
     Raises:
         OSError: if the server does not answer, or has no TLS.
     """
-    content = _handshake(server, unverified_context(), addresses)
-    return described(x509.load_der_x509_certificate(content))
+    return _handshake(server, unverified_context(), KnownAddresses())[0]
+
+
+def chain_of(server: Address, settings: ApiSettings) -> list[ServerCertificate]:
+    """Return the certificate of ``server``, and then the trusted CAs behind it, even expired ones.
+
+    Raises:
+        OSError: if the server does not answer, or has no TLS.
+    """
+    context = tls.context_for(settings.ca_file, settings.fingerprints)
+    # Dates come first: a file may have both the expired and the renewed certificate of a CA.
+    for flag in (0, _NO_CHECK_TIME):
+        context.verify_flags |= flag
+        with suppress(ssl.SSLCertVerificationError):
+            return _handshake(server, context, settings.addresses)
+    return _handshake(server, unverified_context(), settings.addresses)
 
 
 def described(certificate: x509.Certificate) -> ServerCertificate:
@@ -53,6 +72,7 @@ def described(certificate: x509.Certificate) -> ServerCertificate:
         expires_at=certificate.not_valid_after_utc,
         begins_at=certificate.not_valid_before_utc,
         issuer="".join(filter(str.isprintable, certificate.issuer.rfc4514_string())),
+        subject="".join(filter(str.isprintable, certificate.subject.rfc4514_string())),
     )
 
 
@@ -63,21 +83,24 @@ def is_trusted(server: Address, ca_file: Path | None = None) -> bool:
         OSError: if the server does not answer.
     """
     try:
-        _handshake(server, tls.context_for(ca_file, ()))
+        _handshake(server, tls.context_for(ca_file, ()), KnownAddresses())
     except ssl.SSLCertVerificationError:
         return False
     return True
 
 
 def _handshake(
-    server: Address, context: ssl.SSLContext, addresses: KnownAddresses | None = None
-) -> bytes:
-    """Return the certificate of ``server`` (DER) after a TLS handshake by ``context``."""
+    server: Address, context: ssl.SSLContext, addresses: KnownAddresses
+) -> list[ServerCertificate]:
+    """Return the certificate of ``server``, and then the CAs that ``context`` has verified."""
     with (
-        (addresses or KnownAddresses()).connect(server.host, server.port, TIMEOUT_S) as connection,
+        addresses.connect(server.host, server.port, TIMEOUT_S) as connection,
         context.wrap_socket(connection, server_hostname=server.host) as secured,
     ):
-        return secured.getpeercert(binary_form=True) or b""
+        chain = [secured.getpeercert(binary_form=True) or b""]
+        if context.verify_mode is ssl.CERT_REQUIRED:
+            chain = secured.get_verified_chain()
+    return [described(x509.load_der_x509_certificate(content)) for content in chain]
 
 
 def _names(certificate: x509.Certificate) -> tuple[str, ...]:

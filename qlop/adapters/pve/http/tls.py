@@ -110,7 +110,7 @@ def explain(error: BaseException) -> str | None:
 def _explain_verification(error: ssl.SSLCertVerificationError) -> str:
     code = error.verify_code
     if code == _EXPIRED:
-        return "the certificate has expired; renew it on that node"
+        return "the certificate or its CA has expired; qlop doctor names the remedy"
     if code == _NOT_YET_VALID:
         return "the certificate is not valid yet; check the clock of this machine"
     if code in _WRONG_NAME:

@@ -508,7 +508,7 @@ def test_environment_can_not_change_trusted_certificates(
         pytest.param(
             "127.0.0.1",
             (timedelta(days=-9), timedelta(days=-1)),
-            "the certificate has expired; renew it on that node",
+            "the certificate or its CA has expired; qlop doctor names the remedy",
             id="expired",
         ),
         pytest.param(

@@ -12,7 +12,6 @@ from compression import zstd
 from contextlib import closing, contextmanager
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
-import aiohttp.connector
 import pytest
 
 from pvesim import cluster_spec
@@ -197,8 +196,7 @@ def test_unknown_certificate_is_refused(server):
 
 
 def test_https_redirects_to_http_only_for_a_file_with_a_checksum(server, monkeypatch):
-    trusting = ssl.create_default_context(cafile=server.ca_file)
-    monkeypatch.setattr(aiohttp.connector, "_SSL_CONTEXT_VERIFIED", trusting)
+    monkeypatch.setenv("SSL_CERT_FILE", str(server.ca_file))
     with web(server.ca_file) as secure, web() as plain:
         assert read(f"{secure}/to?{plain}/a", is_verified=True) == "/a"
         with pytest.raises(PortError, match="from https to http"):
