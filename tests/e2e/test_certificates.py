@@ -247,7 +247,7 @@ def test_end_of_the_copied_ca_is_named_and_setup_mends_it(nodes, days, code, tex
     assert nodes.warnings() == []
 
 
-def test_end_of_a_private_ca_needs_its_new_certificate(nodes):
+def test_end_of_a_private_ca_needs_its_new_certificate(nodes, monkeypatch):
     nodes.issue(PRIVATE)
     (nodes.directory / "system.pem").write_text(PRIVATE.own_certificate(2))
     nodes.setup()
@@ -258,6 +258,9 @@ def test_end_of_a_private_ca_needs_its_new_certificate(nodes):
     assert "Get the new certificate of this CA" in nodes.qlop("doctor")
     nodes.issue(PRIVATE, ["pve1"], days=1)
     assert "CA" not in nodes.warnings()[0].detail
+    monkeypatch.setenv("QLOP_API_CA_FILE", str(nodes.directory / "system.pem"))
+    monkeypatch.setenv("QLOP_API_FINGERPRINTS", nodes.rows["pve1"]["fingerprint"])
+    assert "not in api.fingerprints" in nodes.warnings()[1].detail
 
 
 def test_expired_token_gets_a_new_date(nodes):

@@ -63,15 +63,16 @@ def login_to(
 async def connect_to_node(host: str, settings: SshSettings) -> asyncssh.SSHClientConnection:
     """Return a new connection, also if the name server is down. Raises as ``connect`` does."""
     login = replace(login_to(host, settings), known_as=host)
+    failures: list[PortError] = []
     for address in await asyncio.to_thread(settings.addresses.find, host):
         try:
             connection = await connect(login, address)
         except PortError as error:
-            failure = error
+            failures.append(error)
         else:
             settings.addresses.note(host, connection.get_extra_info("peername")[0])
             return connection
-    raise failure
+    raise failures[0]
 
 
 async def connect(login: Login, address: str = "") -> asyncssh.SSHClientConnection:

@@ -44,11 +44,7 @@ def main() -> None:
     if authorities := ssl.get_default_verify_paths().cafile:
         # Otherwise requests would ignore a private CA that is installed on this machine.
         os.environ.setdefault("REQUESTS_CA_BUNDLE", authorities)
-    # apprise takes no context, and each of its libraries creates its own.
-    wrap = ssl.SSLContext.wrap_socket
-    ssl.SSLContext.wrap_socket = lambda context, *args, **kwargs: wrap(
-        like_browsers(context), *args, **kwargs
-    )  # type: ignore[method-assign,assignment]
+    _verify_like_browsers()
     try:
         with contextlib.redirect_stdout(sys.stderr):
             failure = send(request["url"], request["message"])
@@ -56,6 +52,16 @@ def main() -> None:
         json.dump(asdict(origin_of(error)), sys.stdout)
     else:
         json.dump([failure, isinstance(failure, Refused)], sys.stdout)
+
+
+def _verify_like_browsers() -> None:
+    """Use qlop's rule in this whole process. apprise takes no context: its libraries create them."""
+    original = ssl.SSLContext.wrap_socket
+
+    def wrap_socket(self: ssl.SSLContext, *args: Any, **kwargs: Any) -> ssl.SSLSocket:
+        return original(like_browsers(self), *args, **kwargs)
+
+    ssl.SSLContext.wrap_socket = wrap_socket  # type: ignore[method-assign] # no other way in
 
 
 def send(url: str, message: Mapping[str, Any] | None) -> str:

@@ -1,5 +1,6 @@
 """The name server decides while it answers. Otherwise the address of the last answer is used."""
 
+import asyncio
 import json
 import socket
 import stat
@@ -8,10 +9,13 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from aiohttp import web
+from aiohttp.test_utils import TestServer
 
 from qlop.adapters.settings.settings import Settings
 from qlop.adapters.system import known_addresses
 from qlop.adapters.system.known_addresses import KnownAddresses
+from qlop.upkeep.lease.peer_link import PeerLink, Update
 from tests.adapters.name_server import NameServer, name_server
 from tests.e2e.served import wait_until
 
@@ -124,6 +128,28 @@ def test_process_remembers_what_it_cannot_write(tmp_path: Path) -> None:
 
     assert known.find("pve1") == [OLD]
     assert not (tmp_path / "missing").exists()
+
+
+def test_standby_is_asked_at_its_known_address(names: NameServer, file: Path) -> None:
+    async def problem() -> str:
+        async with TestServer(web.Application(), host=OLD) as server:
+            user = "qlop@pve"
+            api = {"endpoints": OLD, "token_id": f"{user}!own", "token_secret": "x"}
+            standby = {
+                "peer": f"pve1:{server.port}",
+                "peer_token_id": f"{user}!peer",
+                "lease_token_id": f"{user}!lease",
+                "lease_token_secret": "x",
+            }
+            journal = file.with_name("journal.sqlite3")
+            settings = Settings.model_validate(
+                {"api": api, "git": {"url": "/repository"}, "standby": standby, "journal": journal}
+            )
+            assert settings.standby is not None
+            return (await PeerLink(settings.standby).send(Update.model_construct())).problem
+
+    assert asyncio.run(problem()) == "the program at this address is not a standby"
+    assert names.asked == ["pve1"]
 
 
 def test_spare_hosts_are_known_before_their_first_use(names: NameServer, tmp_path: Path) -> None:
