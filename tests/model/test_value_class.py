@@ -61,6 +61,31 @@ def test_assignment_fails_in_a_test():
         Questions().token_rights = True
 
 
+def test_each_later_value_and_copy_in_a_test_is_frozen_and_checked_like_the_first():
+    @value_class
+    class Disk:
+        slot: str
+        size: int = 1
+        options: list[str] = dataclasses.field(default_factory=list)
+
+        def __post_init__(self):
+            assert self.size > 0, "empty"
+
+    first, second = Disk(slot="scsi0"), Disk(slot="scsi0")
+    grown = dataclasses.replace(second, size=2)
+
+    assert first == second
+    assert first.options is not second.options
+    assert (type(grown), grown.slot, grown.size) == (Disk, "scsi0", 2)
+    for disk in (first, second, grown):
+        with pytest.raises(dataclasses.FrozenInstanceError):
+            disk.size = 3
+    with pytest.raises(AssertionError, match="empty"):
+        dataclasses.replace(grown, size=0)
+    with pytest.raises(TypeError, match="color"):
+        dataclasses.replace(grown, color="red")
+
+
 @pytest.mark.real
 def test_pickles_pass_between_a_test_and_another_process():
     value = Questions(token_rights=True, images="nas")
