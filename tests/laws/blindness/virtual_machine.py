@@ -37,7 +37,7 @@ from tests.local_manifests import Manifests
 from tests.scenarios import setup_token
 from tests.simulated.api import InProcessApi
 from tests.simulated.prober import SimProber
-from tests.virtual_time import BEGAN, VirtualTimeLoop
+from tests.virtual_time import VirtualTimeLoop, time_at
 
 PATIENCE_S = 600.0
 """After this time the person presses Ctrl-C."""
@@ -73,7 +73,7 @@ class Machine:
         (root / "qlop.yaml").write_text(_SETTINGS.format(token=user, root=root))
 
     def now(self) -> datetime:
-        return BEGAN + timedelta(seconds=self.seconds)
+        return time_at(self.seconds)
 
     async def sleep(self, span: timedelta) -> None:
         await asyncio.sleep(span.total_seconds())
