@@ -1,8 +1,13 @@
-"""Compile the schemas of manifests. Each process would do that at their first use, in 0.3 s."""
+"""Compile the schemas of manifests, and read some. Each process would need 0.4 s more at first."""
 
+from pathlib import Path
+
+from qlop.manifest.load import load
 from qlop.manifest.schema import documents
 from qlop.manifest.schema.features.templates import TemplateSpec
 from qlop.manifest.schema.service import ServiceSpec
+from qlop.sources import files
 
 for _model in (*documents.KINDS.values(), ServiceSpec, TemplateSpec):
     _model.model_rebuild()
+load(files.load(Path(__file__).parents[2] / "desired-state"), None)
