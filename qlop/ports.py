@@ -74,6 +74,8 @@ class PveCall:
     @property
     def path(self) -> str:
         """Return the path without ``/api2/json``, with percent-encoded values."""
+        if not self.at:
+            return self.route
         return self.route.format(
             **{name: quote(str(value), safe="") for name, value in self.at.items()}
         )

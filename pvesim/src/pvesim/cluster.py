@@ -98,6 +98,8 @@ class Cluster:
         """
         self.advance(now)
         contacted = request.node or self._first_node()
+        if not self.world.faults and self._is_reachable(contacted):
+            return self.respond(request)
         found = self._table.find(request.method, request.path)
         api_call = injection.ApiCall(
             method=request.method,
@@ -153,8 +155,11 @@ class Cluster:
         names = list(self.world.nodes)
         return next(filter(self.world.is_reachable, names), names[0])
 
+    def _is_reachable(self, contacted: str) -> bool:
+        return contacted in self.world.nodes and self.world.is_reachable(contacted)
+
     def _check_reachable(self, contacted: str) -> None:
-        if contacted not in self.world.nodes or not self.world.is_reachable(contacted):
+        if not self._is_reachable(contacted):
             raise ApiError("Connection refused", status=0, empty=True)
 
     def _answer(self, request: SimRequest, contacted: str) -> SimResponse:

@@ -16,6 +16,8 @@ from pvesim.qemu.config import split_list
 from pvesim.schema.schema import Route
 
 _NAME_MIN, _NAME_MAX = 3, 64
+_VARIABLE = re.compile(r"\{(\w+)\}")
+_INVALID_STORAGE = re.compile(r"/storage/(?![a-zA-Z][a-zA-Z0-9\-_.]*[a-zA-Z0-9]$).*")
 
 
 def check(world: World, route: Route, who: Identity, values: Mapping[str, Json]) -> None:
@@ -38,7 +40,7 @@ def check(world: World, route: Route, who: Identity, values: Mapping[str, Json])
 
 
 def _filled(template: str, values: Mapping[str, Json]) -> str:
-    return re.sub(r"\{(\w+)\}", lambda found: str(values.get(found[1], "")), template)
+    return _VARIABLE.sub(lambda found: str(values.get(found[1], "")), template)
 
 
 def _evaluate(
@@ -123,7 +125,7 @@ def _perm(
     options = dict(zip(expression[3::2], expression[4::2], strict=False))
     if "require_param" in options and not values.get(options["require_param"]):
         return
-    if re.fullmatch(r"/storage/(?![a-zA-Z][a-zA-Z0-9\-_.]*[a-zA-Z0-9]$).*", path):
+    if _INVALID_STORAGE.fullmatch(path):
         raise denied(f", {', '.join(privileges)}")
     node = world.nodes.get(str(values.get("node")))
     is_old_agent = "GuestAgent" in privileges[0] and node is not None and node.release < (9,)

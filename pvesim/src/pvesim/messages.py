@@ -16,7 +16,7 @@ Row = dict[str, Json]
 """One object in an answer."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(slots=True, kw_only=True)  # Not frozen: each call makes one, and that is slow.
 class SimRequest:
     """An API call as the proxy of a node receives it.
 
@@ -34,7 +34,7 @@ class SimRequest:
     upload: bytes = b""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(slots=True, kw_only=True)
 class SimResponse:
     """The answer of a node.
 

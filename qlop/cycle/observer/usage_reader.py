@@ -212,8 +212,8 @@ class UsageReader:
 
     async def _read_storages(self) -> None:
         stores = active_storages(self._last[1]) if self._last is not None else {}
+        now = self._clock.now()
         for key, store in stores.items():
-            now = self._clock.now()
             if now < self._growth_due.get(key, now):
                 continue
             self._growth_due[key] = now + STORAGE_EVERY

@@ -46,10 +46,11 @@ class SystemClock:
 
     def now(self) -> datetime:
         """Return the current time in UTC."""
-        if self.jump:
-            return self._expected()
-        self.follow()
-        return self._at
+        machine, expected = self._machine(), self._expected()
+        if abs(machine - expected) > JUMP:
+            return expected
+        self._at, self._since = machine, self._steady()
+        return machine
 
     async def sleep(self, span: timedelta) -> None:
         """Wait for ``span``. Other tasks always run in between."""

@@ -257,6 +257,9 @@ class World:
         """
         if self.forced_quorum is not None:
             return self.forced_quorum
+        is_whole = not self.isolated_at and all(node.up for node in self.nodes.values())
+        if is_whole and not self.spec.qdevice:
+            return True
         votes = dict.fromkeys(self.nodes, 1) | {one.name: one.votes for one in self.spec.nodes}
         total = sum(votes[name] for name in self.nodes)
         given = sum(votes[name] for name in self.nodes if self.is_online(name, ago_s=ago_s))
