@@ -46,10 +46,12 @@ class SystemClock:
 
     def now(self) -> datetime:
         """Return the current time in UTC."""
-        machine, expected = self._machine(), self._expected()
+        machine = self._machine()
+        expected = self._expected()
         if abs(machine - expected) > JUMP:
             return expected
-        self._at, self._since = machine, self._steady()
+        self._at = machine
+        self._since = self._steady()
         return machine
 
     async def sleep(self, span: timedelta) -> None:
