@@ -10,7 +10,7 @@ cd "$1/memory"
 mkdir root upper work
 mount --bind root root
 # In a user namespace, only directories that exist in the upper layer can be written.
-(cd upper && mkdir -p bin local/bin lib/systemd/system lib/sysusers.d share/doc share/man/man1 \
+(cd upper && mkdir -p bin sbin local/bin lib/systemd/system lib/sysusers.d share/doc share/man/man1 \
     share/bash-completion/completions)
 cp -r "$1/files/." root
 cd root
@@ -20,6 +20,8 @@ chmod 1777 tmp var/tmp var/lib/prometheus
 options=lowerdir=/usr,upperdir=../upper,workdir=../work
 [ "$2" = systemd ] || options=$options,userxattr
 mount -t overlay -o "$options" usr usr
+# In a Docker image, this file forbids packages to start and stop their services.
+[ ! -e usr/sbin/policy-rc.d ] || rm usr/sbin/policy-rc.d
 for name in bin sbin lib lib64; do ln -s "usr/$name" "$name"; done
 for name in alternatives ld.so.cache os-release manpath.config groff ssl/certs/ca-certificates.crt; do
     [ ! -e "/etc/$name" ] || cp -rP --parents "/etc/$name" .

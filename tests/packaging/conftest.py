@@ -21,6 +21,7 @@ def package(tmp_path_factory: pytest.TempPathFactory) -> Path:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not dist.exists():
             environment = {k: v for k, v in os.environ.items() if not k.startswith("COVERAGE")}
+            environment |= {"DEBFULLNAME": "Ani & Budi / IT", "DEBEMAIL": "it@example.org"}
             script = Path(__file__).parents[2] / "scripts" / "package"
             subprocess.run([script, dist], env=environment, check=True)
     (found,) = dist.glob("*.deb")

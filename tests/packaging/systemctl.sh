@@ -30,7 +30,7 @@ start() {
 case "$*" in
     *qlop-write.socket) ;; # Here the daemon is root, and writes by itself.
     try-restart*) ! is_running || { stop && start; } ;;
-    start* | "enable --now"*) start ;;
+    start* | reload-or-restart* | "enable --now"*) start ;;
     stop*) stop ;;
     restart*) stop && start ;;
     is-active* | status*) is_running && echo active ;;

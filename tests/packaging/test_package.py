@@ -70,6 +70,16 @@ def test_release_lists_the_pinned_libraries(package: Path) -> None:
     assert [row[1] for row in rows if row[0] == "npm"] == ["htm", "preact", "uplot"]
 
 
+def test_package_names_its_builder_and_its_version(machine: Machine, package: Path) -> None:
+    builder = "Ani & Budi / IT <it@example.org>"
+    machine.run("dpkg --install dist/*.deb")
+
+    assert machine.run("dpkg-query -W -f '${Maintainer}' qlop") == builder
+    changelog = machine.run("zcat /usr/share/doc/qlop/changelog.gz")
+    assert changelog.startswith(f"qlop ({version_of(package)}) ")
+    assert f"\n -- {builder}  " in changelog
+
+
 @pytest.mark.guide("install.md", "1. Install the program")
 def test_package_is_complete_and_leaves_nothing(
     guide: Guide, machine: Machine, node: Callable[[list[str]], str], package: Path
@@ -149,6 +159,7 @@ def test_journal_survives_upgrade_and_downgrade_and_dumps_survive_a_purge(
         machine.run("setpriv --reuid ani --regid ani --init-groups qlop status")
 
     machine.run(NEXT_VERSION)
+    machine.run("rm -f /etc/systemd/system/*.wants/qlop.service")  # It runs, but is not enabled.
     assert "A copy of the journal" in machine.run(guide.take(BUILD).partition(BUILD)[2])
     assert 'version="99"' in machine.run("curl --silent http://127.0.0.1:9650/metrics")
     assert "mark web (100) as managed" in machine.run("qlop history")
