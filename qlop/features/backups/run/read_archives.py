@@ -76,6 +76,7 @@ class ArchiveReader:
         self._reading: asyncio.Task[Archives] | None = None
         """The current read. It may take longer than an observation."""
         self._ended: frozenset[str] = frozenset()
+        self._active: frozenset[StorageId] = frozenset()
         self._refusing: set[StorageId] = set()
         """The backup servers that have refused the last two previews."""
         self._is_outdated = True
@@ -130,6 +131,10 @@ class ArchiveReader:
         )
         self._is_outdated |= not ended <= self._ended
         self._ended = ended
+        # A storage that was off is in no list. Its server may be a guest that has just booted.
+        active = frozenset(store.storage for store in overview.stores(BACKUP))
+        self._is_outdated |= not active <= self._active
+        self._active = active
         if self._reading is None and (self._is_outdated or not self._is_fresh(now)):
             self._is_outdated, self._began_at = False, {Fact.BACKUPS: now}
             self._reading = asyncio.create_task(

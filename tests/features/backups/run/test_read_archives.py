@@ -4,6 +4,7 @@ import asyncio
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
 
+from qlop.adapters.pve.reads.assemble import Overview
 from qlop.features.backups.run.read_archives import PERIOD, WAIT_S, ArchiveReader
 from qlop.model.archives.archives import PruneRequest, Verification
 from qlop.model.guest.guest import GuestKind
@@ -83,6 +84,7 @@ class Reads:
     cluster: Cluster = field(default_factory=Cluster)
     tasks: tuple[ObservedTask, ...] = ()
     previews: frozenset[PruneRequest] = frozenset()
+    stores: Overview = field(default_factory=lambda: STORES)
 
     async def read(self, reader: ArchiveReader, after: timedelta = timedelta()) -> int:
         """Read what is due, and return the number of calls."""
@@ -92,7 +94,7 @@ class Reads:
             wanted=True,
             previews=self.previews,
             tasks=self.tasks,
-            overview=STORES,
+            overview=self.stores,
         )
         return len(self.cluster.asked) - before
 
@@ -147,6 +149,18 @@ async def test_lists_are_read_again_when_old_and_after_a_backup() -> None:
     assert await reads.read(reader, PERIOD / 2) > 0
     assert await reads.read(reader, PERIOD / 2) == 0
     assert await reads.read(reader, PERIOD * 2) > 0
+
+
+async def test_storage_that_returns_is_read_at_once() -> None:
+    reads = Reads(stores=overview(store("nas", "pve1", active=False)))
+    reader = ArchiveReader(reads.cluster)
+    await reads.read(reader)
+    reads.stores = STORES
+
+    await reads.read(reader, timedelta(seconds=30))
+
+    assert reader.found is not None
+    assert isinstance(reader.found.of(VmId(110), GuestKind.VM, NAS), Known)
 
 
 async def test_slow_storage_does_not_delay_the_observation_for_long() -> None:
