@@ -29,6 +29,9 @@ ALWAYS = (
     "sandbox/",
     "laws/convergence/test_edits.py",
     "laws/availability/test_stops.py",
+    "laws/needed_guests/test_needed_guests.py::test_restart_ends[dns-containers]",
+    "laws/needed_guests/test_needed_guests.py::test_guests_of_a_dead_node_are_restored[git-containers]",
+    "laws/needed_guests/test_needed_guests.py::test_all_run_after_a_power_cut[qlop-starts-containers]",
     "laws/outcomes/test_outcomes.py::test_each_key_of_a_service_has_a_case",
     "laws/blindness/test_commands.py::test_each_recovery_command_is_tried",
 )

@@ -260,6 +260,7 @@ def adopted(
     privileges: Iterable[str] = (),
     keeps: bool = False,
     settings: str = "",
+    kind: type[InheritedSite] = InheritedSite,
 ) -> Iterator[InheritedSite]:
     """Yield the site with these guests, or all, after their adoption by a running daemon.
 
@@ -269,7 +270,7 @@ def adopted(
     spec = spec or part(*names)
     privileges = tuple(privileges)
     situation = repr((spec, privileges, keeps, settings))
-    with set_up(root, spec, privileges=privileges) as site:
+    with set_up(root, spec, privileges=privileges, kind=kind) as site:
         type_once(site, "qlop import --all --cluster hospital --out .", situation)
         if keeps:
             cluster = site.manifest("cluster")

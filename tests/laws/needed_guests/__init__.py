@@ -1,0 +1,1 @@
+"""The law of needed guests: qlop works without the guests that serve it."""
