@@ -158,3 +158,11 @@ def test_source_is_replicated_until_it_is_removed(lab: Lab) -> None:
 
     assert on(lab, "tank", 106) == []
     assert [job.error for job in world.replications.values()] == [""]
+
+
+@pytest.mark.parametrize(("version", "status"), [("9.2.11", 200), ("9.3.1", 500)])
+def test_volume_of_a_protected_container_moves_only_on_an_older_node(lab, version, status):
+    lab.by_hand(f"node pve3 upgrade {version}")
+    lab.must("PUT", f"{CT}/config", protection=1)
+
+    assert lab.call("POST", f"{CT}/move_volume", volume="rootfs", storage="nas").status == status

@@ -47,6 +47,8 @@ def _check_move(call: Call, key: str) -> None:
     check_lock(guest)
     if not is_vm and guest.is_running:
         raise ApiError("cannot move volumes of a running container")
+    if not is_vm:
+        reassign.check_protection(call, guest)
     if not is_vm and key.startswith("unused"):
         raise ApiError(
             f"cannot move volume '{key}', only configured volumes can be moved to another storage"

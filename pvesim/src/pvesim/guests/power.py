@@ -370,6 +370,8 @@ def ask_ct_down(
         needed_s = _shut_down_slowly(world, guest, run)
     if not listens or needed_s > timeout_s:
         yield float(timeout_s)
+        if guest.run is not run:
+            return  # Somebody has killed it, and `vm_stop` in PVE/LXC.pm only sees that it is off.
         if not force:
             task.say(
                 f"command 'lxc-stop -n {guest.vmid} --nokill --timeout {timeout_s}' failed: "

@@ -20,6 +20,9 @@ from pvesim.storage import volumes
 RENAMING = frozenset({"lvm", "lvmthin", "zfspool", "rbd", "btrfs"})
 """Storages without files that can rename a volume. Storages with files can, except a subvol."""
 
+_PROTECTED_SINCE = (9, 2, 22)
+"""The release that came before pve-container 6.1.16 and qemu-server 9.2.14, which have the check."""
+
 _MODIFIED = "detected modified configuration - file changed by other user? Try again."
 
 
@@ -30,6 +33,7 @@ class _Words:
     guest: str
     both: str
     template: str
+    protected: str
     missing: str
     taken: str
     snapshot: str
@@ -41,6 +45,7 @@ _QEMU = _Words(
     guest="VM",
     both="Both VMs need to be on the same node",
     template="Can't move disks from or to template VMs",
+    protected="Can't move disks from protected VMs",
     missing="Disk '{key}' for VM '{vmid}' does not exist",
     taken="Target disk key '{place}' is already in use for VM '{other}'",
     snapshot="Can't move disk used by a snapshot to another VM",
@@ -51,6 +56,7 @@ _LXC = _Words(
     guest="CT",
     both="Both containers need to be on the same node",
     template="Can't move volumes from or to template CT",
+    protected="cannot move volumes of a protected container",
     missing="volume '{key}' for container '{vmid}' does not exist",
     taken="Target volume key '{place}' is already in use for container '{other}'",
     snapshot="Cannot move volume used by a snapshot to another container",
@@ -124,7 +130,18 @@ def _both(call: Call, other: int, words: _Words) -> tuple[Guest, Guest]:
     check_lock(target)
     if guest.is_template or target.is_template:
         raise ApiError(words.template)
+    check_protection(call, guest)
+    if guest.kind is Kind.LXC and target.config.get("protection") == "1":
+        raise ApiError(f"cannot assign a volume to target CT {other} - protection mode enabled")
     return guest, target
+
+
+def check_protection(call: Call, guest: Guest) -> None:
+    """Refuse to take a disk from a protected guest, unless its node is too old for this check."""
+    is_checked = call.world.nodes[call.node].release >= _PROTECTED_SINCE
+    if is_checked and guest.config.get("protection") == "1":
+        words = _QEMU if guest.kind is Kind.QEMU else _LXC
+        raise ApiError(f"{words.protected} - protection mode enabled")
 
 
 def _movable(call: Call, guest: Guest, key: str, words: _Words) -> Volume:

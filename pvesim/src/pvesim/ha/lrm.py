@@ -245,7 +245,8 @@ def _asking(job: _Job) -> _Work:
         if guest.kind is Kind.QEMU:
             yield from power.ask_down(world, task, guest, timeout_s, force=True)
         else:
-            yield from power.ask_ct_down(world, task, guest, timeout_s, force=True)
+            # Unlike PVEVM.pm, `shutdown` in PVE/HA/Resources/PVECT.pm passes no `forceStop`.
+            yield from power.ask_ct_down(world, task, guest, timeout_s, force=False)
 
     return work
 

@@ -13,6 +13,8 @@ from pvesim.storage import files
 OCI_ARCHIVE = b"oci-archive:"
 """The content of a pulled image begins with this. Its reference follows."""
 
+_HIDDEN_SINCE = (9, 2, 22)
+"""The oldest node that can have ``delete_read_restricted_options`` (pve-container 6.1.16)."""
 _OPTIONS = ("entrypoint", "env")
 _UNKNOWN = "property is not defined in schema and the schema does not allow additional properties"
 
@@ -37,9 +39,12 @@ def stored(call: Call, given: dict[str, str]) -> dict[str, str]:
 
 
 def readable(call: Call, row: Row) -> Row:
-    """Return the options. With ``env``, PVE refuses them all unless the caller may change it."""
+    """Return the options, without ``env`` if the caller may not change it. Older nodes refuse all."""
+    needed = f"/vms/{call.vmid}", "VM.Config.Options"
+    if call.world.nodes[call.node].release >= _HIDDEN_SINCE and not call.may(*needed):
+        return {key: value for key, value in row.items() if key != "env"}
     if "env" in row:
-        call.demand(f"/vms/{call.vmid}", "VM.Config.Options")
+        call.demand(*needed)
     return row
 
 
