@@ -6,8 +6,8 @@ out too, until there are no errors.
 """
 
 import re
-from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 
 from qlop.manifest.export import inherit
 from qlop.manifest.export.health_items import on_one_line
@@ -228,6 +228,7 @@ def export(
     asks_by_hand: bool = False,
     checks: Mapping[VmId, AddedChecks] | None = None,
     with_notes: bool = False,
+    hidden_variables: Collection[VmId] = (),
 ) -> Exported:
     """Return manifests for ``guests``, to be added to ``tree``.
 
@@ -255,6 +256,9 @@ def export(
             skipped.append(Skipped(guest=guest, why="its configuration could not be read"))
             continue
         exported = export_spec(guest, guest.config.value)
+        if guest.vmid in hidden_variables:
+            unknown = "env: the API token can't read variables, so the guest may have some"
+            exported = replace(exported, related=(*exported.related, unknown))
         name, kind = name_for(guest, taken), str(exported.spec["type"])
         taken |= {name}
         drafts[name] = _Draft(

@@ -477,6 +477,13 @@ class Observed:
         privileges = ("VM.GuestAgent.Audit", "VM.GuestAgent.Unrestricted", "VM.Monitor")
         return rights is None or not all(rights.lacks(name, f"/vms/{vmid}") for name in privileges)
 
+    def hides_variables(self, guest: ObservedGuest) -> bool:
+        """Return whether PVE may have left ``env`` out. It does so silently from pve-container 6.1.16."""
+        was_read = guest.vmid in self.configs_at  # A predicted guest has no hidden options.
+        if guest.kind is GuestKind.VM or not was_read or self.own_rights is None:
+            return False
+        return self.own_rights.lacks("VM.Config.Options", f"/vms/{guest.vmid}", since=(9, 2, 22))
+
     def is_online(self, name: NodeName) -> bool:
         """Return whether a node exists and is online."""
         node = self.nodes.get(name)

@@ -25,6 +25,12 @@ from qlop.rules.config import config_diff
 
 OPTIONS = ("entrypoint", OPTION)
 
+_HIDDEN = Held(
+    reason=Hold.CONFIG_UNREAD,
+    message="container.env is not compared, because the API token can't read variables.",
+    remedy="Use a token with VM.Config.Options.",
+)
+
 
 def after_creation(want: DesiredGuest) -> tuple[str, ...]:
     """Return the options that a new container gets later. Its node must not start it before."""
@@ -60,6 +66,9 @@ def writable(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
 ) -> tuple[DesiredGuest, list[Held]]:
     """Return the guest without what can't be written, and the hold for it."""
+    if OPTION in want.options and builder.inputs.observed.hides_variables(guest):
+        options = {key: one for key, one in want.options.items() if key != OPTION}
+        return replace(want, options=options), [_HIDDEN]
     held = _hold(builder, want, have)
     if held is None:
         return want, []

@@ -8,6 +8,7 @@ from qlop.model.guest.guest import Disk, GuestKind, Power
 from qlop.model.observed.move_facts import MoveFacts, MoveQuestion, StorageOption
 from qlop.model.observed.node import ObservedStorage
 from qlop.model.observed.state import ObservedGuest
+from qlop.model.outcomes import detach
 from qlop.model.plan.questions import Questions
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.volume_chains import BLOCKDEV, Chains, starts_old, version_in
@@ -16,6 +17,8 @@ from qlop.rules.ownership.marks import config_of
 
 _PVE_WITH_BLOCKDEV = (9, 0)
 _PVE_WITH_QCOW2_TPM = (9, 1)
+_PVE_WITH_PROTECTED_VOLUMES = (9, 2, 22)
+"""The oldest node that can have pve-container 6.1.16, whose ``move_volume`` checks the protection."""
 _OLD_MACHINE = "the machine version of the VM is below 10"
 
 
@@ -58,6 +61,12 @@ class Limits:
         if refuses is None:
             self.unread = f"the configuration of storage {target.storage}"
         return bool(refuses)
+
+    def is_protected(self) -> bool:
+        """Return whether PVE refuses the move because of the option ``protection``."""
+        if self._guest.kind is GuestKind.VM or not detach.is_protected(self._have):
+            return False
+        return not self._is_node_older(_PVE_WITH_PROTECTED_VOLUMES)
 
     def why_off(
         self, disk: Disk, source: ObservedStorage, target: ObservedStorage, new_format: str
@@ -107,7 +116,7 @@ class Limits:
         is_pinned = start_needs.of_hardware(self._guest.kind, options, []).machine_version
         return starts_old(options) or (not is_pinned and self._is_node_older(_PVE_WITH_BLOCKDEV))
 
-    def _is_node_older(self, than: tuple[int, int]) -> bool:
+    def _is_node_older(self, than: tuple[int, ...]) -> bool:
         release = self._facts.release
         if release is None:
             self.unread = f"the version of {self._guest.node}"
@@ -127,6 +136,6 @@ class Limits:
 
     def _ask(self) -> None:
         guest = self._guest
-        is_running = guest.power is not Power.STOPPED
+        is_running = guest.kind is GuestKind.VM and guest.power is not Power.STOPPED
         question = MoveQuestion(vmid=guest.vmid, node=guest.node, is_running=is_running)
         self._builder.ask(Questions(disk_moves=frozenset({question})))

@@ -19,6 +19,7 @@ from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.changes import ways_to_move
 from qlop.rules.disk_moves.wanted import Move
 from qlop.rules.ownership.marks import config_of
+from qlop.rules.replacement import disk_handover
 
 Obstacle = tuple[Hold, str, str]
 """The hold, its cause after "because", and what a person can do."""
@@ -68,6 +69,8 @@ def _obstacles(
     """Yield the obstacles of one move. Each check may rely on those before it."""
     observed = builder.inputs.observed
     yield from _of_storages(observed, guest, move)
+    if move.is_protected:
+        yield Hold.UNSUPPORTED_CHANGE, *disk_handover.protected(guest)
     yield from _of_volume(guest, move)
     yield from _of_ha(observed, guest, move)
     yield from _of_replication(builder, guest)

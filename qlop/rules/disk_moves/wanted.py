@@ -35,6 +35,8 @@ class Move:
     """The format of the copy."""
     is_too_old: bool = False
     """The VM would not start with qcow2 on the target."""
+    is_protected: bool = False
+    """PVE refuses the move while the guest has the option ``protection``."""
     needs_stop: bool = False
     """PVE moves the disk only while its guest is off."""
     why_off: str = ""
@@ -124,6 +126,7 @@ def _with_limits(
         move,
         format=new_format,
         is_too_old=limits.is_too_old_for(target),
+        is_protected=limits.is_protected(),
         needs_stop=is_always_off or bool(why_off),
         why_off=why_off,
         unread=limits.unread,

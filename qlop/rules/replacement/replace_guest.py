@@ -132,7 +132,9 @@ def _renewal(builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest) -> 
         return None
     if not (why.options or other_changes.too_late(builder, rest, guest)):
         return None
-    what = replacement_reason.reason_text(why, want, guest, sources.without(builder, guest, have))
+    what = replacement_reason.reason_text(
+        why, want, guest, sources.without(builder, guest, have), builder.inputs.observed
+    )
     reason = f"the manifest has changed since the replacement began. {what}"
     mark = replace(mark_of(guest), moved_disks=replacement_reason.moved_disks(want, guest, have))
     if held := blockers.disks_hold(builder, guest, mark.moved_disks, what):
@@ -155,7 +157,7 @@ def begin_replacement(
         if postponed := following.postponed(builder, newest):
             return postponed
     reason = replacement_reason.reason_text(
-        why, want, guest, sources.without(builder, guest, have)
+        why, want, guest, sources.without(builder, guest, have), builder.inputs.observed
     )
     held = blockers.begin_hold(builder, want, guest, have, reason)
     is_restore = isinstance(want.source, BackupSource)

@@ -15,7 +15,7 @@ from qlop.model.guest.guest import GuestKind, OptionValue
 from qlop.model.guest.impact import Impact
 from qlop.model.guest.option import rule_for
 from qlop.model.guest.owner_mark import OwnerMark
-from qlop.model.observed.state import GuestConfig, ObservedGuest
+from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
 from qlop.model.observed.system_disk import system_disk
 from qlop.model.plan import change_text
 from qlop.model.plan.plan import Change
@@ -132,7 +132,11 @@ def moved_disks(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> 
 
 
 def reason_text(
-    why: ReplacementReason, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
+    why: ReplacementReason,
+    want: DesiredGuest,
+    guest: ObservedGuest,
+    have: GuestConfig,
+    observed: Observed,
 ) -> str:
     """Return the differences, which disks stay, and which disks move, as text for people."""
     existing = existing_volumes.handed_over(want, guest)
@@ -151,7 +155,8 @@ def reason_text(
         parts.append(f"The data of {', '.join(_with_sizes(have, moving))} moves to the new guest")
     else:
         parts.append("No disk moves to the new guest, because none is persistent")
-    if "env" in have.options and not isinstance(want.source, BackupSource):
+    may_have_variables = "env" in have.options or observed.hides_variables(guest)
+    if may_have_variables and not isinstance(want.source, BackupSource):
         parts.append(
             "Variables that were set by hand are lost, unless container.env has them. Changes of"
             " container.env wait for the new guest"

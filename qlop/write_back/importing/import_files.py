@@ -81,6 +81,7 @@ def imported(
         asks_by_hand=True,
         checks=_listed_checks(observed),
         with_notes=with_notes,
+        hidden_variables={guest.vmid for guest in wanted if observed.hides_variables(guest)},
     )
     texts = {f"qlop-import/{new.service}.yaml": new.text for new in exported.manifests}
     desired = load(tree.with_files(texts), exported.loaded).desired

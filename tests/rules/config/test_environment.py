@@ -122,14 +122,16 @@ def test_rollback_restores_values_and_secrets(key):
     virtual_time.run(run())
 
 
-def test_token_that_may_only_read_does_not_take_variables_for_missing():
+@pytest.mark.parametrize("version", ["9.1.5", "9.3.1"])
+def test_token_that_may_only_read_does_not_take_variables_for_missing(version):
     async def run():
         usual, user = (
             cluster_spec.hospital(),
             UserSpec(userid="ci@pve", tokens={"ci": served.SECRET}),
         )
         acl = AclSpec(path="/", who="ci@pve", role="PVEAuditor")
-        site = Site(OCI, users=(*usual.users, user), acl=(*usual.acl, acl))
+        nodes = [replace(node, version=version) for node in usual.nodes]
+        site = Site(OCI, users=(*usual.users, user), acl=(*usual.acl, acl), nodes=nodes)
         site.manifests = declared("{env: {A: 1}}")
         await site.run(100)
         await site.run(30, api=InProcessApi(site.cluster, VirtualClock(), token=READER))

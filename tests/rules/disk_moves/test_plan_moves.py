@@ -67,6 +67,23 @@ def test_move_asks_whatever_the_policy_allows(kind, verbs):
     assert planning.verbs(planning.audited(planning.approved(source))) == verbs
 
 
+@pytest.mark.parametrize(
+    ("kind", "protection", "release", "hold"),
+    [
+        (CT, "1", (9, 3, 1), Hold.UNSUPPORTED_CHANGE),
+        (CT, "1", (9, 2, 11), Hold.APPROVAL),
+        (CT, "1", None, Hold.CONFIG_UNREAD),
+        (CT, "0", (9, 3, 1), Hold.APPROVAL),
+        (VM, "1", (9, 3, 1), Hold.APPROVAL),
+    ],
+)
+def test_protection_holds_only_a_move_that_pve_refuses(kind, protection, release, hold):
+    source = situation(kind, config={"options": {"protection": protection}})
+    source = seeing(source, move_facts={b.WEB_VMID: replace(FACTS, release=release)})
+
+    assert planning.answer(planning.audited(source)) is hold
+
+
 def test_question_names_the_stop_and_the_losses():
     disks = [b.disk("rootfs", volume="nas:base-9000-disk-0/vm-10000-disk-0.qcow2")]
     source = with_target(situation(CT, config={"disks": disks}), plugin="lvm")
