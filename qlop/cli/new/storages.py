@@ -13,7 +13,7 @@ from qlop.manifest.yaml.paths import value_at
 from qlop.model.observed.node import ObservedStorage
 from qlop.model.observed.state import Observed
 
-_FIXED_VOLUMES = frozenset({"iscsi", "iscsidirect"})
+_FIXED_VOLUMES = frozenset({"iscsi", "iscsidirect", "nvmeof"})
 """PVE can't create a disk on these storages."""
 
 

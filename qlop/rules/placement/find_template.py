@@ -21,7 +21,7 @@ from qlop.rules.ownership.marks import config_of
 
 NAMES_SHOWN = 5
 
-_NO_LINKS = frozenset({"lvm", "iscsi", "iscsidirect"})
+_NO_LINKS = frozenset({"lvm", "iscsi", "iscsidirect", "nvmeof"})
 """Storage types without linked clones (``volume_has_feature`` of their plugins)."""
 
 _LINKS_AS_QCOW2 = frozenset({"dir", "nfs", "cifs"})

@@ -66,6 +66,7 @@ def _image_calls() -> Iterator[PveCall]:
     yield images.upload(NODE, "local:iso/a.iso", Upload(size=0, parts=list))
     yield images.head(NODE, "https://a.example/a")
     yield images.storage_status(NODE, "local:import/a.raw")
+    yield images.delete(NODE, "local:iso/a.iso")
     yield images.appliances(NODE)
     yield images.node_status(NODE)
     yield images.node_dns(NODE)
@@ -78,6 +79,7 @@ def _node_calls() -> Iterator[PveCall]:
     yield read_calls.node_storages(NODE)
     yield read_calls.storage_status(NODE, StorageId("nas"))
     yield oversight.through_pvedaemon(NODE)
+    yield oversight.zfs_pools(NODE)
     yield oversight.bulk_tasks(NODE, "startall")
     yield oversight.finished_tasks(NODE)
     yield read_calls.node_machines(NODE)
@@ -362,9 +364,6 @@ a warning and continues. PVE may then refuse some of qlop's calls.
 
 ## PVE 9.3
 
-**qlop has not run on PVE 9.3.** The calls that change something were [compared with its API description](#what-was-compared), but
-most calls that read were not.
-
 If you update to 9.3, do these two things:
 
 - Update the nodes with `qlop maintain`, which empties each node before its update. The guests of an updated node
@@ -384,12 +383,12 @@ qlop never writes this identity, and [recognises its guests](guarantees.md#ident
 | A guest with an identity can't migrate to a node older than 9.2.33, because that node would delete the identity. | qlop asks PVE before a move, also in a drain and a failback. It chooses another node, or holds the move until the older node is updated. |
 | A node with 9.2.33 or later makes no clone directly onto an older node. | qlop does not check this. If the template is on an updated node, such a creation fails until the target is updated. |
 
-### MACs
+### Containers
 
-There are reports that PVE saves MAC addresses when a guest starts. The source code for this was not found, and
-neither was the code for containers. If PVE only adds missing addresses, one kind of guest is affected: a container
-whose first network card had no MAC address. If the hardware id of a guest does change, qlop holds the guest, and
-changes nothing on it.
+| what PVE 9.3 does | what this means for qlop |
+|---|---|
+| It moves no volume of a container with `protection`. | qlop holds the move until you write `protection: false`. |
+| It hides the variables from a token without `VM.Config.Options`. Older versions of PVE 9 hide the whole configuration. | `qlop plan` does not compare `container.env`, and `qlop import` notes that the variables are unknown. |
 
 ### VMIDs
 
@@ -418,25 +417,11 @@ gets no disks, but qlop searches it for used VMIDs.
 
 ### What was compared
 
-The API description is a copy in another project: `_data/apidoc.json` in `fivetwenty-io/proxmox-apiclient-go`, commit `c9de9424`. The comparison
-was made by reading, and no test repeats it. The files of PVE are from its development, and may differ from the release.
+Each [call](#api-calls) was compared with the API description of 9.3.1: its path, its parameters, its privileges, and the
+fields that qlop reads. The tokens of `qlop setup` need no new privilege.
 
-| subject | compared with | result |
-|---|---|---|
-| the POST, PUT and DELETE calls [below](#api-calls): paths, privileges, and the parameters that qlop sends | the API description | No call needs a change. Only the change of a token without privilege separation needs more privileges than in 9.2.11, and `qlop setup` makes no such token. |
-| the refusal of an older node, and its reason in `GET …/migrate` | the API description, `PVE/GuestIdentity.pm`, the tests of qemu-server, and the check that PVE HA makes before a move | [The guest identity](#the-guest-identity) |
-| the limits of `next-id`, and the texts of its errors | `PVE/GuestID.pm` | [VMIDs](#vmids) |
-| the content of storages, and their lists of volumes | the API description, `PVE/Storage.pm` and `PVE/Storage/Common.pm` | [Content types](#content-types) |
-
-**These things were not compared:**
-
-- The other GET calls, and the fields of their answers.
-- The options of guests, such as `memory` and `net0`, and the privileges that PVE checks for each option.
-- Some other parameters of the calls that create or configure a VM, add a firewall rule to a VM, give a volume to another container, or
-  edit a backup job.
-- How a node checks the configuration of a guest that migrates to it. This check is new, and qlop never skips it.
-- The refusal of a VMID by `GET /cluster/nextid`, which follows the tests of two other clients of PVE. If that is wrong, qlop holds
-  nothing, and PVE refuses the creation itself.
+That description lacks some fields, and the checks that PVE makes for single options of a guest. For these, only the
+source and the changelogs of PVE were read. The fields of Ceph and of the guest agent were not compared.
 
 ## Options that a version does not have
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from qlop.adapters.pve import versions
-from qlop.adapters.pve.calls import action_calls, images, lease_calls, read_calls
+from qlop.adapters.pve.calls import action_calls, images, lease_calls, oversight, read_calls
 from qlop.ports import PveCall
 from tests.adapters.pve import compatibility
 from tests.adapters.pve.compatibility import REFERENCE, VERSIONS
@@ -100,7 +100,7 @@ def test_every_call_is_checked() -> None:
         routes |= {call.route for call in compatibility.optional_calls()}
     reads = {
         function.__code__
-        for module in (action_calls, read_calls)
+        for module in (action_calls, images, oversight, read_calls)
         for name, function in inspect.getmembers(module, inspect.isfunction)
         if not name.startswith("_")
         and function.__module__ == module.__name__

@@ -37,7 +37,9 @@ A dead network mount costs ``TIMEOUT_S`` each time.
 
 _DISKS = frozenset({"images", "rootdir"})
 _RELEVANT = _DISKS | {"backup"}
-_BLOCK_PLUGINS = frozenset({"lvm", "lvmthin", "zfspool", "zfs", "rbd", "iscsi", "iscsidirect"})
+_BLOCK_PLUGINS = frozenset(
+    {"lvm", "lvmthin", "zfspool", "zfs", "rbd", "iscsi", "iscsidirect", "nvmeof"}
+)
 """Storage types that list all their volumes with one command, also for a single VMID."""
 
 _Volumes = Known[tuple[StoredVolume, ...]] | Unknown
