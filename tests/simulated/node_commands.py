@@ -68,6 +68,9 @@ def _guest_command(cluster: Cluster, node: str, words: list[str]) -> None:
         case ["qm" | "pct", "snapshot", vmid, name]:
             path = colleague.path_of(cluster.world.guests[int(vmid)])
             _call(cluster, "POST", f"{path}/snapshot", {"snapname": name})
+        case ["lxc-stop", "--name", vmid, "--kill"]:
+            assert cluster.world.guests[int(vmid)].node == node, f"{vmid} is not on {node}"
+            power.stopped(cluster.world, cluster.world.guests[int(vmid)])
         case ["qm" | "pct", "unlock", vmid]:
             commands.do(cluster, f"unlock {vmid}", cluster.now)
         case ["ha-manager", "set", sid, option, value]:

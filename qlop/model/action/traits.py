@@ -436,6 +436,14 @@ def shuts_down_without_force(action: GuestAction) -> bool:
     return isinstance(action, ShutdownGuest) and not action.force_stop
 
 
+def shuts_container_down(action: GuestAction) -> bool:
+    """Return whether an action needs a shutdown of a container, which PVE would pass to PVE HA."""
+    if isinstance(action, MigrateGuest):
+        return action.mode is MigrationMode.RESTART
+    is_shutdown = isinstance(action, ShutdownGuest) or shuts_down_without_force(action)
+    return is_shutdown and action.kind is GuestKind.CONTAINER
+
+
 def disruption_of(action: GuestAction, impact: Impact) -> Disruption | None:
     """Return the fuse that counts an action, or None."""
     if isinstance(action, DeleteSnapshot) and impact is Impact.DATA_LOSS:

@@ -6,18 +6,15 @@ strict rule excludes the target (``next_state_started`` in PVE/HA/Manager.pm).
 
 from datetime import timedelta
 
-from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.ids import NodeName
 from qlop.model.messages.text import sentence
-from qlop.model.observed.migration import MigrationQuestion
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Unknown
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder.plan_builder import PlanBuilder
-from qlop.rules.changes import power, replication_targets
+from qlop.rules.changes import replication_targets, ways_to_move
 from qlop.rules.ownership import ha
-from qlop.rules.ownership.marks import config_of
 
 NO_FRESH_COPY = "has no fresh copy of the guest"
 NOT_IN_RULE = "is not in the HA rule of the guest yet"
@@ -28,23 +25,12 @@ RETRY = timedelta(minutes=35)
 """How long after the boot of a node its copies may be old. PVE repeats a failed job within 30
 minutes (``PVE/ReplicationState.pm``)."""
 
-SHUTDOWN = timedelta(seconds=60)
-"""How long PVE HA waits for a container that it moves (``shutdown`` in PVE/HA/Resources)."""
-
 
 def unread_hold(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
     """Ask which nodes the HA rules allow for a guest. Return a hold until that is known."""
     if not ha.is_own(builder, guest):
         return None
-    question = MigrationQuestion(
-        vmid=guest.vmid,
-        kind=guest.kind,
-        node=guest.node,
-        power=guest.power,
-        digest=config_of(guest).digest,
-        is_ha=True,
-    )
-    builder.ask(Questions(migrations=frozenset({question})))
+    builder.ask(Questions(migrations=frozenset({ways_to_move.question(builder, guest)})))
     check = builder.inputs.observed.migrations.get(guest.vmid)
     if isinstance(check, Known):
         return None
@@ -101,11 +87,3 @@ def remedy(guest: ObservedGuest) -> str:
         f"The guest moves when the copy is complete. `pvesr status` on {guest.node} shows the"
         " progress and errors."
     )
-
-
-def note(builder: PlanBuilder, guest: ObservedGuest, grace: timedelta) -> str:
-    """Return an addition to the reason of a move, if PVE HA shortens the shutdown."""
-    is_restarted = guest.kind is GuestKind.CONTAINER and guest.power is not Power.STOPPED
-    if not (is_restarted and grace > SHUTDOWN and power.is_in_own_ha(builder, guest)):
-        return ""
-    return f"; PVE HA stops the container by force after {SHUTDOWN.seconds} s"

@@ -69,7 +69,6 @@ def plan_migration(
     target = _choose(builder, want, guest, have)
     if isinstance(target, Held):
         return Proposal(held=target)
-    reason += ha_move.note(builder, guest, want.shutdown_timeout)
     not_live = ways_to_move.why_not_live_to(builder, guest, target)
     moving = replace(guest, power=Power.STOPPED) if not_live else guest
     step = migration_step(

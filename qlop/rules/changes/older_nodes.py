@@ -19,7 +19,7 @@ def refusal(builder: PlanBuilder, guest: ObservedGuest, node: NodeName) -> Obsta
     """Return why ``node`` is too old for a guest. PVE also checks a container without an identity."""
     if guest.kind is GuestKind.VM and "uid=" not in config_of(guest).options.get("meta", ""):
         return None
-    builder.ask(Questions(migrations=frozenset({ways_to_move.question(guest)})))
+    builder.ask(Questions(migrations=frozenset({ways_to_move.question(builder, guest)})))
     check = builder.inputs.observed.migrations.get(guest.vmid)
     if isinstance(check, Known) and node in check.value.too_old:
         return Obstacle(Hold.NO_NODE, check.value.refused[node], remedy(node))

@@ -11,6 +11,7 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import GuestName, NodeName
+from qlop.model.messages.remedy import joined
 from qlop.model.observed.state import GuestConfig, Observed, ObservedGuest
 from qlop.model.plan.plan import ProposedAction
 from qlop.model.reading import Known
@@ -109,6 +110,24 @@ def is_in_own_ha(builder: PlanBuilder, guest: ObservedGuest) -> bool:
 def ha_id(guest: ObservedGuest) -> str:
     """Return the name of a guest in PVE HA: ``vm:100``."""
     return f"{'vm' if guest.kind is GuestKind.VM else 'ct'}:{guest.vmid}"
+
+
+def ha_force_remedy(guest: ObservedGuest) -> str:
+    """Return how root stops a container that ignores PVE HA. Empty for others: HA forces a VM."""
+    if guest.kind is GuestKind.VM or guest.power is not Power.RUNNING:
+        return ""
+    # `pct stop` only asks PVE HA, which refuses that in the state `error`.
+    return (
+        f"If the container does not shut down, run on {guest.node}: `lxc-stop --name {guest.vmid}"
+        " --kill`. Data that it has not written yet is then lost."
+    )
+
+
+def ha_error_remedy(guest: ObservedGuest, then: str) -> str:
+    """Return how a person ends the state ``error``. PVE HA accepts only ``disabled`` then."""
+    cause = "Find the cause in the failed tasks of the guest, and correct it."
+    disable = f"Then run on a node: `ha-manager set {ha_id(guest)} --state disabled`."
+    return joined([cause, ha_force_remedy(guest), disable, then])
 
 
 def ha_problem(observed: Observed) -> tuple[str, str] | None:
@@ -234,9 +253,10 @@ def _stop(want: DesiredGuest, guest: ObservedGuest, have: GuestConfig) -> Propos
 
 
 def _ha_hold(want: DesiredGuest, guest: ObservedGuest) -> Held:
+    remedy = "Change the state in PVE HA, or remove the guest from HA."
     return Held(
         reason=Hold.HA_MANAGED,
         message=f"The guest is {guest.power.value}, should be {want.power.value}. PVE HA"
         f" controls its power (state: {guest.ha_state}).",
-        remedy="Change the state in PVE HA, or remove the guest from HA.",
+        remedy=ha_error_remedy(guest, remedy) if guest.ha_state == "error" else remedy,
     )

@@ -11,6 +11,7 @@ from qlop.model.reading import Known
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.changes import replication_targets
 from qlop.rules.config import can_start
+from qlop.rules.ownership import ha
 from qlop.rules.ownership.marks import config_of
 
 
@@ -24,7 +25,7 @@ class Processor(IntEnum):
     LESSER = 3
 
 
-def question(guest: ObservedGuest) -> MigrationQuestion:
+def question(builder: PlanBuilder, guest: ObservedGuest) -> MigrationQuestion:
     """Return the question to PVE whether a guest can move."""
     return MigrationQuestion(
         vmid=guest.vmid,
@@ -32,7 +33,7 @@ def question(guest: ObservedGuest) -> MigrationQuestion:
         node=guest.node,
         power=guest.power,
         digest=config_of(guest).digest,
-        is_ha=guest.is_ha_managed,
+        is_ha=guest.is_ha_managed or ha.is_own(builder, guest),  # It returns to HA after a move.
     )
 
 
@@ -41,7 +42,7 @@ def in_snapshots(builder: PlanBuilder, guest: ObservedGuest) -> tuple[str, ...]:
     observed, have = builder.inputs.observed, config_of(guest)
     if "parent" not in have.options:
         return ()
-    builder.ask(Questions(migrations=frozenset({question(guest)})))
+    builder.ask(Questions(migrations=frozenset({question(builder, guest)})))
     check = observed.migrations.get(guest.vmid)
     if isinstance(check, Known):
         return check.value.in_snapshots

@@ -2,7 +2,7 @@
 
 Normally it may not: qlop shuts the container down, and starts it. PVE's own reboot kills the
 container after the timeout, so it needs ``shutdown.thenStop`` or an approval. Nothing else is
-possible in an HA resource of somebody else, because PVE HA ends each shutdown by force too.
+possible in an HA resource of somebody else, because a shutdown would change that resource.
 """
 
 from dataclasses import replace

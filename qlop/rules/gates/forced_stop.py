@@ -150,8 +150,9 @@ def _ask(
         state = f"ha-manager set {power.ha_id(guest)} --state"
         return Proposal.hold(
             Hold.HA_MANAGED,
-            f"{why} Only PVE HA may stop it by force.",
-            f"Run `{state} stopped` on a node. Data that the guest has not written yet is then"
+            f"{why} qlop may not stop a guest of PVE HA by force.",
+            power.ha_force_remedy(guest)
+            or f"Run `{state} stopped` on a node. Data that the guest has not written yet is then"
             f" lost. When it is off, run `{state} started`.",
         )
     step = _step(builder, name, guest)

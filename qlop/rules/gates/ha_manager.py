@@ -1,10 +1,11 @@
 """Agree with PVE HA on the changes of guests whose HA resources qlop manages.
 
-Starts and moves go through the manager of PVE HA. For three changes, its resource is set to
+Starts and moves go through the manager of PVE HA. For four changes, its resource is set to
 ``ignored`` first, and qlop waits until the manager has released the guest:
 
-- A shutdown without force, also in the reboot of a container. The manager always stops a guest by
-  force after the timeout.
+- The shutdown of a VM without force. The manager always stops a VM by force after the timeout.
+- Each shutdown of a container, also in a reboot or a move. The manager never uses force, and gives
+  the container up if it keeps running. In a move, it waits only a minute (``PVECT.pm``).
 - A rollback of the disks. The manager would start the guest meanwhile, and then move it.
 - The end of a guest that is being replaced. It must never start by itself again.
 
@@ -13,7 +14,7 @@ Afterwards, the resource of the guest in use gets the state that the guest has (
 
 from qlop.model.action.action import EditObject, MigrateGuest, RollbackSnapshot, ShutdownGuest
 from qlop.model.action.action_id import action_id
-from qlop.model.action.traits import TRAITS, shuts_down_without_force
+from qlop.model.action.traits import TRAITS, shuts_container_down, shuts_down_without_force
 from qlop.model.action.verb import Verb, verb_of
 from qlop.model.cluster.cluster_object import COMMENT, ObservedObject, mark_text, without_mark
 from qlop.model.guest.guest import Power
@@ -75,6 +76,8 @@ def _reason_to_release(planned: ProposedAction) -> str:
         return "a new guest takes its place, and PVE HA must not start the old one again"
     if isinstance(action, RollbackSnapshot):
         return "PVE HA must not start the guest while its disks are rolled back"
+    if shuts_container_down(action):
+        return "PVE HA can't handle a container that ignores its shutdown"
     if shuts_down_without_force(action):
         return "PVE HA would otherwise end the shutdown of the guest by force"
     return ""

@@ -100,8 +100,6 @@ def stuck_hold(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
     return Held(
         reason=Hold.LOCKED,
         message="PVE HA could not start or stop the guest, and has given up (state: error).",
-        remedy="Find the cause in the failed tasks of the guest, and correct it. Then run on a"
-        f" node: `ha-manager set {power.ha_id(guest)} --state disabled`. This stops the guest, and"
-        " qlop continues.",
+        remedy=power.ha_error_remedy(guest, "This stops the guest, and qlop continues."),
         is_stuck=True,
     )

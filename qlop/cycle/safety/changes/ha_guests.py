@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from qlop.cycle.safety.finding import refused
 from qlop.model.action import action as act
 from qlop.model.action import expect
-from qlop.model.action.traits import shuts_down_without_force
+from qlop.model.action.traits import shuts_container_down, shuts_down_without_force
 from qlop.model.cluster.cluster_object import is_ours
 from qlop.model.guest.guest import GuestKind, Power
 from qlop.model.guest.owner_mark import parse_mark
@@ -92,6 +92,8 @@ def _objection(inputs: PlanInput, planned: PlannedAction, guest: ObservedGuest) 
     is_about_to_start = state == "started" and guest.power is Power.STOPPED
     if state not in _RESTING or is_about_to_start:
         return f"changes a guest on which PVE HA is working, or has failed (state: {state})"
+    if shuts_container_down(action):
+        return "leaves the shutdown of a container to PVE HA, which fails if that takes long"
     if shuts_down_without_force(action):
         return "lets PVE HA stop a guest by force, which its manifest does not allow"
     if isinstance(action, act.MigrateGuest) and _lacks_copy(inputs, guest, action):

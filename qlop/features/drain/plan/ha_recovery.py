@@ -23,7 +23,7 @@ from qlop.rules.changes import power, replication_targets
 from qlop.rules.config import can_start
 from qlop.rules.ownership.marks import config_of
 
-_NOT_RECOVERED = frozenset({"error", "disabled", "freeze"})
+_NOT_RECOVERED = frozenset({"disabled", "freeze"})
 
 
 def recoveries(
@@ -127,7 +127,12 @@ def _of_cluster(
             "The rules of PVE HA allow no other node that is online and not in maintenance.",
             "Check the nodes, and the rules under Datacenter > HA.",
         )
-    if guest.ha_state in _NOT_RECOVERED:
+    if guest.ha_state == "error":
+        yield (
+            "Its state in PVE HA is error.",
+            power.ha_error_remedy(guest, "This stops the guest."),
+        )
+    elif guest.ha_state in _NOT_RECOVERED:
         yield (
             f"Its state in PVE HA is {guest.ha_state}.",
             "Run `ha-manager status` on a node, and read the last tasks of the guest.",

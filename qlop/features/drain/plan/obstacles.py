@@ -12,10 +12,12 @@ from qlop.model.guest.guest import MigrationMode, Power
 from qlop.model.guest.owner_mark import is_ours
 from qlop.model.ids import NodeName
 from qlop.model.messages.text import sentence
+from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known, Unknown
 from qlop.model.verdict import Held, Hold, held_in
 from qlop.rules import stranded_actions
+from qlop.rules.builder import power_tasks
 from qlop.rules.builder.guest_errors import GUEST_HOLD
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.changes import migration, power, replication_targets, ways_to_move
@@ -54,7 +56,7 @@ def examine(builder: PlanBuilder, moves: Sequence[Move]) -> None:
             if move.held is not None:
                 continue
             guest = move.guest
-            asked.append(ways_to_move.question(guest))
+            asked.append(ways_to_move.question(builder, guest))
             check = builder.inputs.observed.migrations.get(guest.vmid)
             if isinstance(check, Unknown):
                 move.held = Held(
@@ -137,6 +139,10 @@ def _state_hold(builder: PlanBuilder, move: Move) -> Held | None:
         held = stranded_actions.hold(action, builder.inputs.observed)
         if held or builder.inputs.observed.is_online(guest.node):
             return held or waiting(sentence(f"Running: {move.in_flight.summary}"))
+    if _ignores_ha(builder, guest):
+        move.is_refused_again = True
+        message = "PVE HA can't move the container, because it does not shut down."
+        return blocked(message, power.ha_force_remedy(guest))
     if held := availability.why_unavailable(builder, move.name, guest):
         return held
     if not isinstance(guest.config, Known):
@@ -153,7 +159,9 @@ def _state_hold(builder: PlanBuilder, move: Move) -> Held | None:
     if guest.ha_state in {"error", "freeze"}:
         return availability.stuck_hold(builder, guest) or blocked(
             f"PVE HA does not move a guest in the state {guest.ha_state}.",
-            "Find the cause with `ha-manager status`.",
+            power.ha_error_remedy(guest, "A stopped guest can move.")
+            if guest.ha_state == "error"
+            else "Find the cause with `ha-manager status`.",
         )
     if any(vm.guest.vmid == guest.vmid for vms in builder.built.values() for vm in vms):
         return waiting("The VM belongs to a template. qlop finishes or deletes it.")
@@ -163,6 +171,14 @@ def _state_hold(builder: PlanBuilder, move: Move) -> Held | None:
             "Wait until qlop deletes it. To delete a test copy now: `qlop test-copy NAME --delete`.",
         )
     return None
+
+
+def _ignores_ha(builder: PlanBuilder, guest: ObservedGuest) -> bool:
+    """Return whether a container has ignored the maintenance mode. PVE HA repeats it for ever."""
+    if guest.ha_state not in {"started", "relocate"} or not power.ha_force_remedy(guest):
+        return False
+    is_ignored = power_tasks.slow_shutdown(builder, guest) is not None
+    return is_ignored and builder.capacity.node(guest.node).maintenance
 
 
 def _plan_hold(builder: PlanBuilder, move: Move) -> Held | None:

@@ -19,7 +19,7 @@ from qlop.rules.builder import approvals
 from qlop.rules.builder.approvals import approval_hold
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.builder.proposal import Proposal, in_sequence
-from qlop.rules.changes import ha_move, leftovers, migration
+from qlop.rules.changes import leftovers, migration
 from qlop.rules.config import allowed_changes, can_start
 from qlop.rules.gates import forced_stop, interruption
 from qlop.rules.ownership.marks import config_of
@@ -157,8 +157,6 @@ def migration_to(
     observed = builder.inputs.observed
     grace = move.want.shutdown_timeout if move.want is not None else SHUTDOWN_TIMEOUT
     guest = replace(move.guest, power=Power.STOPPED) if move.not_live else move.guest
-    if not move.not_live:
-        reason += ha_move.note(builder, move.guest, grace)
     step = migration.migration_step(
         move.name, guest, grace, observed=observed, target=target, reason=reason
     )

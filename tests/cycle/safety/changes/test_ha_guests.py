@@ -12,7 +12,7 @@ from qlop.model.action.action import (
     StartGuest,
 )
 from qlop.model.cluster.cluster_object import ObservedObject, ObservedObjects, mark_text
-from qlop.model.guest.guest import MigrationMode, Power
+from qlop.model.guest.guest import GuestKind, MigrationMode, Power
 from qlop.model.guest.owner_mark import signed_description
 from qlop.model.observed.ha_objects import resource_of
 from qlop.model.observed.ha_services import HaServices
@@ -58,6 +58,8 @@ ROLLBACK = on_guest(RollbackSnapshot, snapshot="old", start=True)
 MOVE = on_guest(
     MigrateGuest, target=b.PVE2, mode=MigrationMode.ONLINE, with_local_disks=True, grace_s=60
 )
+OF_CONTAINER = replace(FORCED, action=replace(FORCED.action, kind=GuestKind.CONTAINER))
+RESTARTING_MOVE = replace(MOVE, action=replace(MOVE.action, mode=MigrationMode.RESTART))
 
 
 @table(
@@ -68,6 +70,8 @@ MOVE = on_guest(
         "start in a recovery": (in_ha("recovery", Power.STOPPED), START, True),
         "start in error": (in_ha("error", Power.STOPPED), START, True),
         "forced shutdown": (in_ha("started"), FORCED, False),
+        "forced shutdown of a container": (in_ha("started"), OF_CONTAINER, True),
+        "move with a restart": (in_ha("started"), RESTARTING_MOVE, True),
         "shutdown in unmanaged HA": (in_ha("started", is_own=False), FORCED, True),
         "shutdown without force": (in_ha("started"), GENTLE, True),
         "the same while ignored": (in_ha("ignored"), GENTLE, False),
