@@ -67,7 +67,7 @@ def writable(
 ) -> tuple[DesiredGuest, list[Held]]:
     """Return the guest without what can't be written, and the hold for it."""
     if OPTION in want.options and builder.inputs.observed.hides_variables(guest):
-        options = {key: one for key, one in want.options.items() if key != OPTION}
+        options = {key: value for key, value in want.options.items() if key != OPTION}
         return replace(want, options=options), [_HIDDEN]
     held = _hold(builder, want, have)
     if held is None:
