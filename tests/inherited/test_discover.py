@@ -134,7 +134,7 @@ guests:
 
 
 def test_checks_from_before_the_import_and_before_the_adoption_go_on_after_it(tmp_path):
-    page = blocks.of_page("discovered-checks.md")
+    page = blocks.of_page("health.md#where-the-checks-go")
     (example,) = (block.text for block in page if block.language == "yaml")
     with set_up(tmp_path, apps("billing", "pacs", "erp-db")) as site:
         checks_file(site).parent.mkdir(exist_ok=True)

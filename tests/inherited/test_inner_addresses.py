@@ -109,7 +109,7 @@ def test_address_that_a_person_states_is_probed(tmp_path, config, keys):
         assert site.told(":8080")
 
 
-@pytest.mark.guide("addresses.md", "If qlop probes the wrong address")
+@pytest.mark.guide("health.md", "If qlop probes the wrong address")
 def test_checks_move_to_the_stated_address(tmp_path, guide):
     spec = changed(apps("erp-app"), "erp-app", {"net1": SECOND})
     with watched(tmp_path, spec=spec) as site:

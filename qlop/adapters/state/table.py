@@ -55,7 +55,7 @@ PATCHING = Kind("patching.json", "the last round of patching")
 GATEWAYS = Kind("gateways.json", "which events of gateways are in the audit trail")
 CHECKS = Kind(
     CHECKS_FILE,
-    "the [checks of unmanaged guests](discovered-checks.md#where-the-checks-go)",
+    "the [checks of unmanaged guests](health.md#where-the-checks-go)",
     Copy.KEEPS_EDITS,
 )
 HARDWARE = Kind("watcher-hardware.json", "the disks of watched guests", Copy.NONE)

@@ -17,7 +17,7 @@ SETTINGS = (
 """Parts of ``qlop.yaml``. They name other machines, so they are only loaded."""
 
 ELSEWHERE = {
-    "discovered-checks.md#where-the-checks-go": (
+    "health.md#where-the-checks-go": (
         "tests/inherited/test_discover.py",
         "test_checks_from_before_the_import_and_before_the_adoption_go_on_after_it",
     ),

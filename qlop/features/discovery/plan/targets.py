@@ -50,7 +50,7 @@ def scope_of(
         if port in NEVER_TRIED:
             raise CommandError(
                 f"Port {port} is not probed, because a printer, DICOM or HL7 may get the request.",
-                "If it has a web application, write the check yourself: see docs/discovered-checks.md.",
+                "If it has a web application, write the check yourself: see docs/health.md.",
             )
     in_use = {one.entry for one in site.guests.values()}
     stale = {one.vmid: one for one in entries if one not in in_use and one.vmid in named}
