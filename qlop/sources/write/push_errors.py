@@ -34,7 +34,7 @@ _LASTING: Final = {
 }
 """What a person can do about refusals that more rights for qlop would not end."""
 _LOCK: Final = re.compile(r"'([\w./ -]+\.lock)': File exists")
-_IN_THE_WAY: Final = re.compile(r"'refs/heads/(\S+)' exists; cannot create")
+_IN_THE_WAY: Final = re.compile(r"'refs/heads/([\w./-]+)' exists; cannot create")
 _REJECTED: Final = re.compile(r"\[remote rejected\].*?\((.*)\)")
 _DECORATION: Final = re.compile(
     r"^((remote|error|fatal|gitea|forgejo|gitlab): *|[-=* ]+)*", re.IGNORECASE
@@ -74,7 +74,7 @@ def explained(
     if rejected and "checked out" in rejected[1]:
         message = f"The {git.ref_text} is checked out in {git.url}, so git accepts no push to it."
         hint = "Set git.url to a bare repository, or name this folder in desired_state instead."
-    elif other := _IN_THE_WAY.search(reason):
+    elif other := _IN_THE_WAY.search(said):
         hint = f"Rename or delete the branch {other[1]} on the git server."
     elif rejected and not _NO_RIGHT.search(said):
         hint = "Remove the reason that the server gives, or turn keep.write off."
