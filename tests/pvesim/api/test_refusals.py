@@ -75,6 +75,23 @@ def test_method_checks_privileges_itself(
     assert (answer.status, answer.reason) == (403, f"Permission check failed ({needs})")
 
 
+@pytest.mark.parametrize(
+    ("form", "needs"), [({}, "Datastore.Allocate"), ({"vmid": 9000}, "Datastore.AllocateSpace")]
+)
+def test_preview_of_a_pruning_needs_the_right_to_prune_from_9_3(
+    form: dict[str, Any], needs: str
+) -> None:
+    """pve-storage 9.1.16 ``assert_prune_permission``."""
+    lab, path = granted(_="PVEAuditor"), "/nodes/pve1/storage/nas/prunebackups"
+    form = {**form, "prune-backups": "keep-all=1"}
+    assert lab.call("GET", path, as_=FEW, **form).status == 200
+
+    lab.by_hand("node pve1 upgrade 9.3.1")
+    answer = lab.call("GET", path, as_=FEW, **form)
+
+    assert answer.reason == f"Permission check failed (/storage/nas, {needs})"
+
+
 def test_refusal_names_no_privilege_if_several_are_possible() -> None:
     """pve-access-control ``check_api2_permissions``: a failed ``or`` has no details."""
     lab = granted(_vms_9000="PVETemplateUser")

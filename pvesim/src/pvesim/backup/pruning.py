@@ -77,8 +77,20 @@ def _is_one_group(call: Call) -> bool:
     return {"vmid", "type"} <= call.params.keys()
 
 
+def _demand_pruning(call: Call) -> None:
+    """Refuse a caller who may not delete these backups (``assert_prune_permission``)."""
+    vmid, path = call.text("vmid"), f"/storage/{call.params['storage']}"
+    if not vmid:
+        call.demand(path, "Datastore.Allocate")
+    elif not call.may(path, "Datastore.Allocate"):
+        call.demand(path, "Datastore.AllocateSpace")
+        call.demand(f"/vms/{vmid}", "VM.Backup")
+
+
 def prune_preview(call: Call) -> Json:
     """Answer ``GET …/prunebackups`` with what a pruning would do."""
+    if call.world.nodes[call.node].release >= (9, 3):  # pve-storage 9.1.16
+        _demand_pruning(call)
     marked = _marks(call)
     storage = call.world.storages[call.params["storage"]]
     groups = {pbs.group_of(one.name) for _, one in marked} | (
@@ -103,9 +115,7 @@ def prune_preview(call: Call) -> Json:
 def prune(call: Call) -> Json:
     """Answer ``DELETE …/prunebackups``."""
     vmid, storage = call.text("vmid"), call.params["storage"]
-    call.demand(f"/storage/{storage}", "Datastore.AllocateSpace" if vmid else "Datastore.Allocate")
-    if vmid:
-        call.demand(f"/vms/{vmid}", "VM.Backup")
+    _demand_pruning(call)
     subject = f"{vmid}@{storage}" if vmid else storage
     return call.fork("prunebackups", subject, lambda task: _prune(call, task))
 

@@ -440,7 +440,8 @@ def defaults(call: Call) -> Json:
     if "storage" in call.params or "dumpdir" not in conf:
         row |= _of_storage(call, call.text("storage", conf.get("storage", "local")))
     if not call.may(f"/nodes/{call.node}", "Sys.Audit"):
-        del row["dumpdir"], row["ionice"]
+        row.pop("dumpdir", None)
+        del row["ionice"]
     return row
 
 
@@ -451,7 +452,9 @@ def _of_storage(call: Call, name: str) -> Row:
     storage = volumes.config_of(call.world, name)
     if "backup" not in storage.content:
         raise ApiError(f"can't use storage '{name}' for backups - wrong content type")
-    row: Row = {"storage": name, "dumpdir": node_defaults.folder_of(storage)}
+    row: Row = {"storage": name}
+    if not storage.is_pbs:  # ``storage_info`` in PVE/VZDump.pm
+        row["dumpdir"] = node_defaults.folder_of(storage)
     if policy := storage.options.get("prune-backups"):
         row["prune-backups"] = policy
     return row
