@@ -10,6 +10,7 @@ from contextlib import AbstractAsyncContextManager
 from dataclasses import field
 from datetime import datetime, timedelta
 from enum import Enum
+from http import HTTPStatus
 from typing import Protocol, override
 from urllib.parse import quote
 
@@ -70,6 +71,8 @@ class PveCall:
 
     Such a read is sent once, and its lost answer does not count against the endpoint.
     """
+    has_substitute: bool = False
+    """If PVE refuses this read, its reader uses the answer to another one."""
 
     @property
     def path(self) -> str:
@@ -142,6 +145,11 @@ class PortError(Exception):
         return self.kind in {ErrorKind.TRANSIENT, ErrorKind.DENIED} and (
             self.status is None or self.status == NOT_CONNECTED
         )
+
+    @property
+    def is_refusal(self) -> bool:
+        """Return whether PVE knows the API token, and does not allow it this call."""
+        return self.status == HTTPStatus.FORBIDDEN
 
     @override
     def __str__(self) -> str:

@@ -31,6 +31,8 @@ class Unknown:
     """No read has failed: the guest was just started."""
     is_bug: bool = field(default=False, compare=False, kw_only=True)
     """A bug in qlop has ended the read."""
+    is_refused: bool = field(default=False, compare=False, kw_only=True)
+    """PVE has answered that the API token may not read it."""
 
     def remedy(self, after_failure: str) -> str:
         """Return the advice for people: ``after_failure`` if a read has failed, otherwise to wait."""

@@ -56,6 +56,8 @@ def _problem(
     guest: ObservedGuest, answer: Reading[frozenset[str]], needed: frozenset[str]
 ) -> CheckResult | None:
     agent = f"The guest agent of {guest.name} ({guest.vmid})"
+    if isinstance(answer, Unknown) and answer.is_refused:
+        return warning(f"{agent} may not be asked with this API token: {answer.reason}")
     if isinstance(answer, Unknown):
         remedy = "In the guest: systemctl status qemu-guest-agent"
         return warning(f"{agent} does not answer: {answer.reason}", remedy)
@@ -129,7 +131,7 @@ async def _ask_all(
             try:
                 info = await api.call(read_calls.agent_info(guest.node, guest.vmid))
             except PortError as error:
-                answers[guest.vmid] = Unknown(str(error))
+                answers[guest.vmid] = Unknown(str(error), is_refused=error.is_refusal)
             else:
                 answers[guest.vmid] = parse_blocked_commands(info)
 

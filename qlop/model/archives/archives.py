@@ -163,6 +163,21 @@ class DisabledStorage:
     """The nodes to which it is limited, empty if it is for all."""
 
 
+def refused_in(lists: Archives | None) -> tuple[StorageId, ...]:
+    """Return the storages whose lists PVE has refused to the API token."""
+    answers = lists.on_storage.items() if lists is not None else ()
+    return tuple(
+        name for name, found in answers if isinstance(found, Unknown) and found.is_refused
+    )
+
+
+def unread_text(storages: Sequence[StorageId], refused: Collection[StorageId] = ()) -> str:
+    """Return why the content of storages is unknown. A refusal is no silence."""
+    if names := [name for name in storages if name in refused]:
+        return f"PVE does not let the API token list storage {', '.join(names)}"
+    return f"storage {', '.join(storages)} does not answer"
+
+
 def disabled_text(storage: str) -> str:
     """Return why the backups on a disabled storage are unknown."""
     return f"storage {storage} is disabled"

@@ -248,5 +248,7 @@ class GuestBackups:
     """Why PVE lists none of them. Empty if the API token may see them."""
     disabled: tuple[StorageId, ...] = ()
     """Those of ``unread`` that are disabled."""
+    refused: tuple[StorageId, ...] = ()
+    """The storages that PVE does not let the API token list."""
     cleanup: tuple[str, ...] = ()
     """The commands that delete the backups of its destroyed guests which ``keep`` does not need."""

@@ -171,5 +171,7 @@ class HiddenBackups:
     from_task_logs: tuple[StorageId, ...] = ()
     """Of these storages, only the backups after ``logs_since`` are known."""
     logs_since: datetime | None = field(default=None, compare=False)
+    logs_gap: str = ""
+    """Why earlier logs are unread. Empty if no job needs them."""
     oldest_tasks: Mapping[NodeName, datetime] = field(default_factory=dict)
     """The start of the oldest task of each node that may have dropped older ones."""

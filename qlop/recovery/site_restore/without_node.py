@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from dataclasses import replace
 
-from qlop.model.archives.archives import Archives
+from qlop.model.archives.archives import Archives, refused_in, unread_text
 from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName, StorageId, VmId
 from qlop.model.observed.offline_node import LastCopy, OfflineNode
@@ -130,7 +130,7 @@ def _with_backups(
             )
         backups[vmid] = Known(tuple(listed))
         gaps[vmid] = tuple(
-            f"storage {name} does not answer"
+            unread_text([name], refused_in(archives))
             for name in sorted(archives.on_storage)
             if not isinstance(archives.of(vmid, None, name), Known)
         )

@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from qlop.model.archives import backup_job
+from qlop.model.archives.archives import refused_in, unread_text
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.ids import GuestName, VmId
 from qlop.model.messages.finding import BACKUPS_LEFT_BEHIND, Finding, WarnedGuest, titled_warning
@@ -158,7 +159,7 @@ def _no_backup(
     if error := first_backup.last_error(builder, want):
         detail = f"its first backup has failed ({error})"
     elif silent:
-        detail = f"no backup of it is known, and storage {', '.join(silent)} does not answer"
+        detail = f"no backup of it is known, and {unread_text(silent, refused_in(archives))}"
     storage = (earlier or silent)[-1]
     now = f"To back it up now: `qlop backup {want.name} --storage {storage}`."
     here = [job for job in own if job.runs_on(guest.node)]

@@ -1,10 +1,13 @@
 """The log of a backup says what was saved, why not, and for how long silence is normal."""
 
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
 from qlop.adapters.pve.parsers.parse_protections.backup_log import parse_backup_log
+from qlop.model.archives.backup_job import JobDefaults
+from qlop.model.archives.retention import Retention
+from qlop.model.reading import Known, Unknown
 from qlop.watch.protections.plan.checks.backup_progress import longest_silence
 from tests import builders
 
@@ -64,3 +67,45 @@ def test_line_of_the_timer_is_progress_only_with_a_new_size():
 def test_normal_silence_depends_on_the_phase_and_the_size(lines, size_gib, hours):
     guest = builders.guest(config=builders.config(disks=[builders.disk(size_gib=size_gib)]))
     assert round(longest_silence(log_of(*lines), guest) / timedelta(hours=1), 1) == hours
+
+
+@pytest.mark.parametrize("hour", [1, 8], ids=["utc", "jakarta"])
+def test_each_saved_guest_has_the_time_of_its_turn(hour):
+    log = log_of(
+        "INFO: Backup started at 2020-01-01 00:00:00",
+        "INFO: Starting Backup of VM 99 (qemu)",
+        f"INFO: Backup started at 2026-11-30 0{hour}:00:02",
+        "ERROR: Backup of VM 99 failed - VM is locked (snapshot)",
+        VM,
+        f"INFO: Backup started at 2026-11-30 0{hour}:40:00",
+        "INFO: archive file size: 1GB",
+    )
+
+    times = log.times(datetime(2026, 11, 30, 1, tzinfo=UTC))
+
+    assert times == {100: datetime(2026, 11, 30, 1, 40, tzinfo=UTC)}
+
+
+@pytest.mark.parametrize(
+    ("line", "storage"),
+    [
+        ("INFO: starting new backup job: vzdump 100 --storage usb", "usb"),
+        ("INFO: creating vzdump archive '/mnt/nas/dump/vzdump-qemu-100.vma'", "nas"),
+        ("INFO: creating vzdump archive '/root/vzdump-qemu-100.vma'", ""),
+        ("INFO: creating Proxmox Backup Server archive 'vm/100/2026-11-30T01:00:00Z'", "pbs"),
+    ],
+)
+def test_log_has_one_storage(line, storage):
+    def defaults(name, folder=""):
+        return Known(JobDefaults(storage=name, folder=folder, keep=Retention(), removes=True))
+
+    places = {
+        ("pve2", ""): defaults("of-pve2"),
+        ("pve1", "remote"): defaults("remote"),
+        ("pve1", "usb"): Unknown("no answer"),
+        ("pve1", "local"): defaults("local", "/var/lib/vz/dump"),
+        ("pve1", "nas"): defaults("nas", "/mnt/nas/dump"),
+        ("pve1", ""): defaults("pbs"),
+    }
+
+    assert log_of(line).storage_by("pve1", places) == storage

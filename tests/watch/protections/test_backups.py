@@ -5,7 +5,15 @@ import re
 import pytest
 
 from tests.inherited.site import adopted, watched
-from tests.watch.protections.small_site import BOTH, alarms, entered, plan_of, skip, status
+from tests.watch.protections.small_site import (
+    BOTH,
+    STORAGES,
+    alarms,
+    entered,
+    plan_of,
+    skip,
+    status,
+)
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -120,6 +128,20 @@ def test_runs_that_failed_while_qlop_was_off_are_one_problem(
         assert re.findall(r"\d{3}", alarm["title"]) == guests
         assert len(site.titles(error)) == 1
         assert not site.titles("recent backup")
+
+
+def test_backup_on_the_default_storage_does_not_mend_the_run_on_another_one(tmp_path):
+    plan = plan_of(schedule="mon 00,01:30")
+    plan["storages"].append({"name": "pbs", **STORAGES["pbs"]})
+    with entered(watched, tmp_path, plan) as site:
+        site.do("vzdump conf pve1 storage=pbs")
+        site.do("fault task-fails task=vzdump seconds=1")
+        skip(site, 30 * 60)
+
+        site.as_root("pvesh create /nodes/pve1/vzdump --all 1", wait_s=300)
+
+        assert backup_tasks(site)[-1].exit == "OK"
+        assert codes(site) == ["backup-failed"]
 
 
 def test_failure_after_the_backup_and_a_failed_manual_backup_are_silent(tmp_path):

@@ -213,7 +213,8 @@ def backup_times(node: NodeName, storage: StorageId) -> PveCall:
     """Read the names and times of all backups, also of those that the token may not list."""
     at = {"node": node, "storage": storage}
     keep = {"prune-backups": "keep-all=1"}
-    return _read("/nodes/{node}/storage/{storage}/prunebackups", at, **keep)
+    route = "/nodes/{node}/storage/{storage}/prunebackups"
+    return PveCall(method=Method.GET, route=route, at=at, params=keep, has_substitute=True)
 
 
 def storages() -> PveCall:
@@ -351,4 +352,5 @@ def node_zones(node: NodeName) -> PveCall:
 
 def zone_vnets(node: NodeName, zone: str) -> PveCall:
     """Read the states of the VNets of a zone on a node."""
-    return _read("/nodes/{node}/sdn/zones/{zone}/content", {"node": node, "zone": zone})
+    route, at = "/nodes/{node}/sdn/zones/{zone}/content", {"node": node, "zone": zone}
+    return PveCall(method=Method.GET, route=route, at=at, has_substitute=True)

@@ -57,7 +57,7 @@ async def read(api: PveApi, call: PveCall, timeout_s: float = TIMEOUT_S) -> Know
             return Known(await api.call(call))
     except PortError as error:
         hint = UNAUTHORIZED_HINT if error.status == UNAUTHORIZED else ""
-        return Unknown(f"{call.path}: {error}{hint}")
+        return Unknown(f"{call.path}: {error}{hint}", is_refused=error.is_refusal)
     except TimeoutError:
         return Unknown(f"{call.path}: no answer in {timeout_s:.0f} s")
 

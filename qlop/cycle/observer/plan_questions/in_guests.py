@@ -62,7 +62,7 @@ class InGuestReader[T]:
         try:
             state = await self._read_one(place)
         except PortError as error:
-            found = Unknown(str(error))
+            found = Unknown(str(error), is_refused=error.is_refusal)
         else:
             found, pause = Known(state), SOON if self._is_busy(state) else PERIOD
         if place.vmid in self._changed:

@@ -148,6 +148,8 @@ class VmidUseReader:
     async def _volumes(self, store: ObservedStorage, only: str | VmId) -> _Volumes:
         call = read_calls.storage_volumes(store.node, store.storage, only)
         answer = await api_reads.read(self._api, call, TIMEOUT_S)
+        if isinstance(answer, Unknown) and answer.is_refused:
+            return answer
         if isinstance(answer, Unknown):
             return Unknown(f"storage {store.storage} on {store.node} does not answer")
         return parse_site.parse_stored(answer.value, store.node)

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
-from qlop.model.archives.archives import Archive, guest_name_in
+from qlop.model.archives.archives import Archive, guest_name_in, refused_in
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.backups import GuestBackups, ListedBackup
 from qlop.model.features.restore_tests import RestoreTested
@@ -126,6 +126,7 @@ def backups_of(inputs: PlanInput, plan: Plan, want: DesiredGuest) -> GuestBackup
         backups=tuple(sorted(rows, key=lambda one: (one.taken_at, one.volume), reverse=True)),
         unread=tuple(sorted({*unread_storages(builder, want), *disabled})),
         disabled=disabled,
+        refused=refused_in(inputs.observed.archives),
         unreadable=tuple(_unreadable(inputs, want, found)),
         hidden=hidden_by_pve(inputs, plan, want),
         hint=_hint(PlanBuilder(inputs), want, has_backups=bool(found)),

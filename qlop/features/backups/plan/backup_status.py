@@ -16,7 +16,14 @@ from qlop.features.backups.plan import (
     paused_container,
 )
 from qlop.features.backups.plan.foreign_jobs import Judgement
-from qlop.model.archives.archives import Archive, disabled_text, locked_out, no_key_text
+from qlop.model.archives.archives import (
+    Archive,
+    disabled_text,
+    locked_out,
+    no_key_text,
+    refused_in,
+    unread_text,
+)
 from qlop.model.archives.backup_job import job_of
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.features.backups import (
@@ -320,7 +327,7 @@ def _find(
     if disabled:
         doubt = disabled_text(", ".join(disabled))
     elif unread := backup_list.unread_storages(builder, want):
-        doubt = f"storage {', '.join(unread)} does not answer"
+        doubt = unread_text(unread, refused_in(observed.archives))
     elif observed.archives is None:
         doubt = "the storages have not answered yet"
     elif doubtful:

@@ -1,6 +1,7 @@
 """List the backups of a guest without a manifest."""
 
 from qlop.features.backups.plan import backup_list, holdings
+from qlop.model.archives.archives import refused_in
 from qlop.model.features.backups import BackupStatus, GuestBackups
 from qlop.model.ids import GuestName
 from qlop.model.observed.state import ObservedGuest
@@ -38,6 +39,7 @@ def backups_of(
         backups=tuple(map(backup_list.listed, by_hardware(inputs, guest))),
         unread=tuple(sorted({*unread, *observed.disabled})),
         disabled=tuple(sorted(observed.disabled)),
+        refused=refused_in(observed.archives),
         hidden=hidden,
         hint=hint,
     )

@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
 
-from qlop.model.archives.archives import enabling
+from qlop.model.archives.archives import enabling, unread_text
 from qlop.model.bugs import judgement
 from qlop.model.features.backups import (
     BackupState,
@@ -147,10 +147,11 @@ def list_lines(found: GuestBackups, *, now: datetime, labels: Labels = NO_LABELS
     title = line(
         Span(labels.of(found.guest), Tone.STRONG), f": {'not known' if is_unknown else number}"
     )
+    texts = (
+        unread_text([name], found.refused) for name in found.unread if name not in found.disabled
+    )
     unread = [
-        line(Span(f"  Storage {name} does not answer. It may have more.", Tone.BAD))
-        for name in found.unread
-        if name not in found.disabled
+        line(Span(f"  {text[0].upper()}{text[1:]}. It may have more.", Tone.BAD)) for text in texts
     ]
     unread += [
         line(Span(f"  Storage {name} is disabled. It may have more. {enabling([name])}", Tone.BAD))

@@ -99,6 +99,8 @@ def boot_of(builder: PlanBuilder, vm: TemplateVm) -> BootReport | str:
     """Return the report of a running VM when cloud-init has ended, else what is missing."""
     builder.ask(Questions(boots=frozenset({place_of(vm)})))
     found = builder.inputs.observed.boots.get(vm.guest.vmid)
+    if isinstance(found, Unknown) and found.is_refused:
+        return f"the API token may not ask the guest agent ({found.reason})"
     if not isinstance(found, Known):
         why = f" ({found.reason})" if isinstance(found, Unknown) else ""
         return f"the guest agent does not answer{why}"

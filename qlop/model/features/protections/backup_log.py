@@ -2,11 +2,16 @@
 
 from collections.abc import Mapping
 from dataclasses import field
-from datetime import datetime
+from datetime import datetime, timedelta
 from enum import Enum
 
-from qlop.model.ids import VmId
+from qlop.model.archives.backup_job import DefaultsByPlace
+from qlop.model.ids import NodeName, VmId
+from qlop.model.reading import Known
 from qlop.model.value_class import value_class
+
+_ZONE_STEP = timedelta(minutes=15)
+"""Each time zone is a multiple of this away from UTC."""
 
 
 class Phase(Enum):
@@ -37,6 +42,10 @@ class BackupLog:
     """Their backups are complete, even if the pruning has failed afterwards."""
     server_times: Mapping[VmId, datetime] = field(default_factory=dict)
     """The times of those on a Proxmox Backup Server."""
+    local_times: Mapping[VmId, datetime] = field(default_factory=dict)
+    """When each guest had its turn. The log has no time zone, so these are written as if in UTC."""
+    folder: str = ""
+    """Where the files were written. A backup server has none."""
     errors: Mapping[VmId, str] = field(default_factory=dict)
     lock_error: str = ""
     phase: Phase = Phase.BETWEEN_GUESTS
@@ -55,3 +64,26 @@ class BackupLog:
     def storage(self) -> str:
         """Return the storage, empty if the task has used the default of its node."""
         return (self.options or {}).get("storage", "")
+
+    def storage_by(self, node: NodeName, defaults: DefaultsByPlace) -> str:
+        """Return the one storage that has got the backups, empty if none is known.
+
+        A task that names none has written to a folder, or to the default server of its node.
+        """
+        if self.storage:
+            return self.storage
+        for (place, name), found in defaults.items():
+            is_candidate = place == node and bool(name) == bool(self.folder)
+            if is_candidate and isinstance(found, Known) and found.value.folder == self.folder:
+                return found.value.storage
+        return ""
+
+    def times(self, started_at: datetime) -> dict[VmId, datetime]:
+        """Return the time of each complete backup, given the start of the task.
+
+        The first guest shows the time zone. After a long wait for the lock, the times are too early.
+        """
+        first = min(self.local_times.values(), default=started_at)
+        offset = (first - started_at) // _ZONE_STEP * _ZONE_STEP
+        times = {vmid: self.local_times.get(vmid, first) - offset for vmid in self.saved}
+        return times | dict(self.server_times)

@@ -197,7 +197,7 @@ class DataCheck:
             self._leave(case, kind, RiskKind.DISK_LEFT_OUT)
         elif case.duties and all(self._is_forgotten(guest, duty) for duty in case.duties):
             message = "Backups unknown, PVE no longer has the task of the last run"
-            remedy = "Look at them on the backup server. qlop sees the next run of the job."
+            remedy = "Look at them in PVE, under their storage. qlop sees the next run of the job."
             self._found.add(
                 guest, RiskKind.BACKUP_UNKNOWN, message, remedy, is_expected=True, is_lasting=True
             )

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from datetime import datetime
 
 from qlop.features.backups.plan import holdings
-from qlop.model.archives.archives import OF_THE_SYSTEM, disabled_text
+from qlop.model.archives.archives import OF_THE_SYSTEM, disabled_text, refused_in, unread_text
 from qlop.model.evidence import Facts, Word, first_doubt
 from qlop.model.features.backups import BackupState, BackupStatus, Holdings, missing_keys_text
 from qlop.model.features.risks import HiddenBackups
@@ -126,7 +126,7 @@ class Storages:
         lists, hidden = self._observed.listed_backups, self._hidden
         listed = lists.of(guest.vmid, guest.kind, name) if lists and name in self._active else None
         if not isinstance(listed, Known):
-            return f"storage {name} does not answer"
+            return unread_text([name], refused_in(lists))
         for backup, why in kept.unproven:
             if backup.storage == name and backup.taken_at >= since:
                 self.is_reading |= why == NOT_READ
@@ -137,7 +137,7 @@ class Storages:
         if name in hidden.doubts or name not in hidden.newest:
             return hidden.doubts.get(name, f"storage {name} has not been read yet")
         if name in hidden.from_task_logs and hidden.logs_since and since < hidden.logs_since:
-            return f"the API token may not list older backups on {name}"
+            return hidden.logs_gap or f"the API token may not list older backups on {name}"
         return ""
 
     def target(

@@ -1,34 +1,40 @@
 """Find the times of the backups that PVE hides from the API token.
 
 PVE lists a backup only for a token that may also delete it, and leaves it out without an error
-(``check_volume_access``, PVE/Storage.pm). The preview of a pruning has all backups, and needs only
-``Datastore.Audit``. But for a Proxmox Backup Server, it runs one ``prune --dry-run`` for each
-guest, which is slow and often forbidden. There, the logs of the backup tasks are read instead.
+(``check_volume_access``, PVE/Storage.pm). The preview of a pruning has all backups. But from
+pve-storage 9.1.16 on, PVE refuses it to such a token too. And for a Proxmox Backup Server, it runs
+one ``prune --dry-run`` for each guest, which is slow and often forbidden. In both cases, the logs
+of the backup tasks are read instead.
 """
 
 import asyncio
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from datetime import datetime, timedelta
+from contextlib import suppress
+from datetime import date, datetime, timedelta
 from functools import partial
+from itertools import product
 
 from qlop.adapters.pve.calls import read_calls
 from qlop.adapters.pve.calls.protections.backups import oldest_tasks, whole_log
 from qlop.adapters.pve.parsers import parse, parse_risks
+from qlop.adapters.pve.parsers.parse_backups import parse_defaults
 from qlop.adapters.pve.parsers.parse_protections.backup_log import parse_backup_log
 from qlop.adapters.pve.reads.api_reads import ask
 from qlop.adapters.pve.reads.assemble import Overview
 from qlop.model.archives import backup_job
+from qlop.model.archives.archives import unread_text
 from qlop.model.evidence import Fact
 from qlop.model.features.protections.backup_log import BackupLog
 from qlop.model.features.risks import RECENT, HiddenBackups
-from qlop.model.guest.guest import Power
 from qlop.model.ids import NodeName, StorageId, Upid, VmId
 from qlop.model.observed.account import TokenRights
 from qlop.model.observed.job_coverage import jobs_in
+from qlop.model.observed.lasting import is_lasting
 from qlop.model.observed.node import ObservedStorage
 from qlop.model.observed.state import Observed, ObservedTask
 from qlop.model.reading import Known, Unknown
 from qlop.model.times.calendar_event import parse_event
+from qlop.model.value_class import value_class
 from qlop.ports import PveApi
 
 TIMEOUT_S = 5.0
@@ -43,6 +49,15 @@ _ZONES = timedelta(hours=15)
 _Times = dict[StorageId, dict[VmId, datetime]]
 
 
+@value_class
+class _Logged:
+    """The backups of one task. ``storage`` is empty if they are in a folder of no storage."""
+
+    started_at: datetime
+    storage: StorageId
+    times: Mapping[VmId, datetime]
+
+
 class HiddenBackupReader:
     """Reads the times of the backups that PVE hides from the API token.
 
@@ -52,7 +67,10 @@ class HiddenBackupReader:
     def __init__(self, api: PveApi) -> None:
         self._api = api
         self._read_for: datetime | None = None
-        self._logs: dict[Upid, BackupLog] = {}
+        self._refused: set[StorageId] = set()
+        self._refused_with: tuple[TokenRights, date] | None = None
+        """A refused preview is tried again after a change of privileges, and once a day."""
+        self._logs: dict[Upid, _Logged] = {}
         self._oldest: dict[NodeName, datetime] = {}
         self._oldest_read_at: dict[NodeName, datetime] = {}
         self.found: HiddenBackups | None = None
@@ -75,38 +93,39 @@ class HiddenBackupReader:
     async def _read(
         self, stores: Sequence[ObservedStorage], observed: Observed, rights: TokenRights
     ) -> HiddenBackups:
+        if self._refused_with != (rights, observed.taken_at.date()):
+            self._refused = set()
+            self._refused_with = rights, observed.taken_at.date()
+
         newest: _Times = {store.storage: {} for store in stores}
-        servers = tuple(sorted({store.storage for store in stores if store.plugin == "pbs"}))
-        others = [store for store in stores if store.storage not in servers]
-        answers = await asyncio.gather(*(self._preview(store, observed) for store in others))
+        servers = {store.storage for store in stores if store.plugin == "pbs"}
+        asked = [store for store in stores if store.storage not in servers | self._refused]
+        answers = await asyncio.gather(*(self._preview(store, observed) for store in asked))
         doubts = {}
-        for store, answer in zip(others, answers, strict=True):
+        for store, answer in zip(asked, answers, strict=True):
             if isinstance(answer, Known):
                 _add(newest[store.storage], answer.value)
+            elif answer.is_refused:
+                self._refused.add(store.storage)
             else:
-                doubts[store.storage] = f"storage {store.storage} does not answer"
-        since = _needed_since(observed, servers)
-        if servers:
-            logged = {name: newest[name] for name in servers}
-            for name, times in logged.items():
-                # A busy node drops the task of a monthly job long before the next run.
-                earlier = self.found.newest.get(name, {}) if self.found else {}
-                _add(
-                    times,
-                    {vmid: at for vmid, at in earlier.items() if since <= at < observed.taken_at},
-                )
-            try:
-                doubt = await asyncio.wait_for(
-                    self._add_logs(logged, observed, rights, since), TIMEOUT_S
-                )
-            except TimeoutError:
-                doubt = "the logs of the backup tasks could not be read in time"
-            doubts |= dict.fromkeys(servers if doubt else (), doubt)
+                doubts[store.storage] = unread_text([store.storage])
+
+        logged = {name: newest[name] for name in sorted(newest.keys() & (servers | self._refused))}
+        if not logged:
+            return HiddenBackups(newest=newest, doubts=doubts)
+        since = _needed_since(observed)
+        tasks, doubt = await self._tasks(observed, rights, since)
+        missing = {*_expected(observed, logged.keys())}
+        unread = await self._add_logs(logged, tasks, missing, observed)
+        self._add_dropped(logged, since)
+        for node in sorted({observed.guests[vmid].node for name, vmid in missing if name}):
+            doubt = doubt or await self._read_oldest(node, observed.taken_at)
         return HiddenBackups(
             newest=newest,
-            doubts=doubts,
-            from_task_logs=servers,
-            logs_since=since,
+            doubts=doubts | dict.fromkeys(logged if doubt else (), doubt),
+            from_task_logs=tuple(logged),
+            logs_since=max((task.ended_at or observed.taken_at for task in unread), default=since),
+            logs_gap="the log of a backup task could not be read" if unread else "",
             oldest_tasks=dict(self._oldest),
         )
 
@@ -118,35 +137,42 @@ class HiddenBackupReader:
         return await ask(self._api, call, parse_answer, TIMEOUT_S)
 
     async def _add_logs(
-        self, newest: _Times, observed: Observed, rights: TokenRights, since: datetime
-    ) -> str:
-        """Add the backups in the logs, the newest first. Return why some may be missing."""
-        tasks, doubt = await self._tasks(observed, rights, since)
-        self._logs = {one.upid: self._logs[one.upid] for one in tasks if one.upid in self._logs}
-        missing = {*_expected(observed, newest.keys())}
-        for first in range(0, len(tasks), LOGS_AT_ONCE):
-            logs = await asyncio.gather(*map(self._log, tasks[first : first + LOGS_AT_ONCE]))
-            for log in logs:
-                if isinstance(log, Unknown):
-                    doubt = "the log of a backup task could not be read"
-                    continue
-                for name, times in newest.items():
-                    if log.value.storage in {name, ""}:
-                        _add(times, log.value.server_times)
-                        missing -= {
-                            (one, vmid) for vmid in log.value.server_times for one in (name, None)
-                        }
-            if not missing:
-                break
-        for node in sorted({observed.guests[vmid].node for name, vmid in missing if name}):
-            doubt = doubt or await self._read_oldest(node, observed.taken_at)
-        return doubt
+        self,
+        newest: _Times,
+        tasks: Sequence[ObservedTask],
+        missing: set[tuple[StorageId | None, VmId]],
+        observed: Observed,
+    ) -> list[ObservedTask]:
+        """Add the backups of ``tasks`` until none is ``missing``. Return those with an unread log."""
+        unread: list[ObservedTask] = []
+        rest = [*tasks]
+        with suppress(TimeoutError):
+            async with asyncio.timeout(TIMEOUT_S):
+                while rest and missing:
+                    batch = rest[:LOGS_AT_ONCE]
+                    logs = await asyncio.gather(*(self._log(task, observed) for task in batch))
+                    del rest[:LOGS_AT_ONCE]
+                    for task, log in zip(batch, logs, strict=True):
+                        if log is None:
+                            unread.append(task)
+                        elif log.storage in newest:
+                            _add(newest[log.storage], log.times)
+                            missing -= {*product((log.storage, None), log.times)}
+                return unread
+        return [*unread, *rest]
+
+    def _add_dropped(self, newest: _Times, since: datetime) -> None:
+        """Add the kept logs. A busy node drops the task of a monthly job long before the next run."""
+        self._logs = {upid: log for upid, log in self._logs.items() if log.started_at >= since}
+        for log in self._logs.values():
+            if log.storage in newest:
+                _add(newest[log.storage], log.times)
 
     async def _read_oldest(self, node: NodeName, now: datetime) -> str:
         """Note how far the task list of a node reaches. Return why that is unknown."""
         if node in self._oldest_read_at and abs(now - self._oldest_read_at[node]) < OLDEST_EVERY:
             return ""
-        answer = await ask(self._api, oldest_tasks(node), parse.parse_tasks)
+        answer = await ask(self._api, oldest_tasks(node), parse.parse_tasks, TIMEOUT_S)
         if isinstance(answer, Unknown):
             return f"the backup tasks of {node} could not be read"
         self._oldest_read_at[node] = now
@@ -164,7 +190,9 @@ class HiddenBackupReader:
             if observed.is_online(node) and not rights.lacks("Sys.Audit", f"/nodes/{node}")
         ]
         calls = (read_calls.backup_tasks(node, since, limit=TASKS_MAX) for node in nodes)
-        answers = await asyncio.gather(*(ask(self._api, one, parse.parse_tasks) for one in calls))
+        answers = await asyncio.gather(
+            *(ask(self._api, call, parse.parse_tasks, TIMEOUT_S) for call in calls)
+        )
         read = {
             node: one.value
             for node, one in zip(nodes, answers, strict=True)
@@ -176,26 +204,52 @@ class HiddenBackupReader:
             unread and f"the backup tasks of {unread} could not be read",
         )
 
-    async def _log(self, task: ObservedTask) -> Known[BackupLog] | Unknown:
+    async def _log(self, task: ObservedTask, observed: Observed) -> _Logged | None:
+        """Return the backups of a task, None if they are unknown. A finished task is read once."""
         if task.upid in self._logs:
-            return Known(self._logs[task.upid])
-        call = whole_log(task.node, task.upid)
-        found = await ask(self._api, call, parse_backup_log)
-        if isinstance(found, Known) and task.exit_status:
-            self._logs[task.upid] = found.value
-        return found
+            return self._logs[task.upid]
+        log = await ask(self._api, whole_log(task.node, task.upid), parse_backup_log)
+        if isinstance(log, Unknown):
+            return None
+        storage = await self._storage_of(log.value, task.node, observed)
+        if storage is None:
+            return None
+        times = log.value.times(task.started_at)
+        logged = _Logged(started_at=task.started_at, storage=StorageId(storage), times=times)
+        if task.exit_status:
+            self._logs[task.upid] = logged
+        return logged
+
+    async def _storage_of(self, log: BackupLog, node: NodeName, observed: Observed) -> str | None:
+        """Return the storage of a task, empty for a folder of no storage, None if it is unknown."""
+        if log.storage or not log.saved:
+            return log.storage
+        names = [""]
+        if log.folder:
+            stores = (store for store in observed.storages.values() if "backup" in store.content)
+            names = [
+                store.storage for store in stores if store.node == node and store.plugin != "pbs"
+            ]
+        defaults = {
+            (node, name): await ask(
+                self._api, read_calls.backup_defaults(node, name), parse_defaults
+            )
+            for name in names
+        }
+        if storage := log.storage_by(node, defaults):
+            return storage
+        return None if any(isinstance(found, Unknown) for found in defaults.values()) else ""
 
 
-def _needed_since(observed: Observed, servers: Collection[StorageId]) -> datetime:
-    """Return a time before the last two runs of each job on these servers, in any time zone."""
+def _needed_since(observed: Observed) -> datetime:
+    """Return a time before the last two runs of each job, in any time zone."""
     since = observed.taken_at - RECENT - _ZONES
     jobs = jobs_in(observed)
-    if not servers or not isinstance(jobs, Known):
+    if not isinstance(jobs, Known):
         return since
     for job in jobs.value.all:
-        options = job.found.options
-        event = parse_event(options.get(backup_job.SCHEDULE, ""))
-        if event is None or options.get(backup_job.STORAGE, "") not in {*servers, ""}:
+        event = parse_event(job.found.options.get(backup_job.SCHEDULE, ""))
+        if event is None:
             continue
         last = event.last_before(observed.taken_at - _ZONES, "UTC")
         before = last and event.last_before(last - timedelta(seconds=1), "UTC")
@@ -205,19 +259,19 @@ def _needed_since(observed: Observed, servers: Collection[StorageId]) -> datetim
 
 
 def _expected(
-    observed: Observed, servers: Collection[StorageId]
+    observed: Observed, storages: Collection[StorageId]
 ) -> Iterator[tuple[StorageId | None, VmId]]:
-    """Yield where each running guest should have a backup. None is any of the servers."""
+    """Yield where each guest should have a backup. None is any of the storages."""
     jobs = jobs_in(observed)
     for vmid, guest in observed.guests.items():
-        if guest.power is Power.RUNNING:
+        if is_lasting(guest):
             own = (
                 jobs.value.covering(vmid, guest.node, guest.pool)
                 if isinstance(jobs, Known)
                 else ()
             )
             yield None, vmid
-            yield from ((one.storage, vmid) for one in own if one.storage in servers)
+            yield from ((one.storage, vmid) for one in own if one.storage in storages)
 
 
 def _add(newest: dict[VmId, datetime], more: Mapping[VmId, datetime]) -> None:

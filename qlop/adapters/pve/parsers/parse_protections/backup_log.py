@@ -18,6 +18,8 @@ _COMMAND = "INFO: starting new backup job: vzdump"
 _OPTION = re.compile(r" --([\w-]+) ('[^']*'|\S+)")
 _STARTED = re.compile(r"INFO: Starting Backup of VM (\d+) \((\w+)\)")
 _ON_SERVER = re.compile(r"INFO: creating Proxmox Backup Server archive '(?:vm|ct)/(\d+)/(\S+Z)'")
+_IN_FOLDER = re.compile(r"INFO: creating vzdump archive '(.*)/")
+_STARTED_AT = re.compile(r"INFO: Backup started at (.+)")
 _FAILED = re.compile(r"ERROR: Backup of VM (\d+) failed - (.*)")
 _TOOL_ERROR = re.compile(
     r"(?:INFO: )?(Error: .*|(?:tar|rsync): .*(?:denied|failed|Input/output).*|.*(?:No space left|quota exceeded).*)"
@@ -70,6 +72,7 @@ def _vmids(words: str) -> frozenset[VmId]:
 def _with_results(log: BackupLog, lines: Sequence[str]) -> BackupLog:
     saved: set[VmId] = set()
     begun: dict[VmId, str] = {}
+    clocks: dict[VmId, str] = {}
     errors: dict[VmId, str] = {}
     current = None
     tool_error = ""
@@ -79,6 +82,10 @@ def _with_results(log: BackupLog, lines: Sequence[str]) -> BackupLog:
             tool_error = ""
         elif match := _ON_SERVER.match(line):
             begun[VmId(int(match[1]))] = match[2]
+        elif match := _IN_FOLDER.match(line):
+            log = replace(log, folder=match[1])
+        elif current is not None and (match := _STARTED_AT.match(line)):
+            clocks[current] = match[1]
         elif match := _FAILED.match(line):
             # The error of a container has a long command and its exit code, but not the reason.
             error = _LONG_COMMAND.sub("command failed", match[2])
@@ -90,9 +97,12 @@ def _with_results(log: BackupLog, lines: Sequence[str]) -> BackupLog:
             tool_error = match[1]
     try:
         times = {vmid: datetime.fromisoformat(at) for vmid, at in begun.items() if vmid in saved}
+        local = {vmid: datetime.fromisoformat(f"{at}Z") for vmid, at in clocks.items()}
     except ValueError as invalid:
         raise FormatError(str(invalid)) from invalid
-    return replace(log, saved=frozenset(saved), server_times=times, errors=errors)
+    return replace(
+        log, saved=frozenset(saved), server_times=times, local_times=local, errors=errors
+    )
 
 
 def _with_progress(log: BackupLog, lines: Sequence[str]) -> BackupLog:

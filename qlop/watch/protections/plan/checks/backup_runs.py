@@ -123,6 +123,7 @@ class BackupRuns:
                 return True
         # A storage that is on only during its job is never listed.
         node = context.inputs.observed.guests[vmid].node
+        defaults = context.inputs.observed.job_defaults
         is_read = True
         for task in self._tasks.possibly_of(node, vmid):
             if _end_of(task) < since:
@@ -130,7 +131,7 @@ class BackupRuns:
             log = self._tasks.log_of(context, task)
             if log is None:
                 is_read = False
-            elif vmid in log.saved and log.storage in {storage, ""}:
+            elif vmid in log.saved and log.storage_by(node, defaults) == storage:
                 return True
         return False if is_read else None
 
