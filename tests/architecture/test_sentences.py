@@ -18,6 +18,7 @@ _SEARCHES = {"search", "match", "fullmatch", "sub", "findall", "finditer"}
 _LAYOUT = {".", ";", ",", "\n", "\n\n"}
 
 FOREIGN = {
+    "cli/doctor/status_reads.py": 1,
     "cli/main.py": 1,
     "cli/recovery/single_files/locate.py": 2,
     "upkeep/lease/etcd_store.py": 1,

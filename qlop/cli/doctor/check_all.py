@@ -24,6 +24,7 @@ from qlop.cli.doctor import (
     other_daemons,
     page,
     reporting,
+    status_reads,
     token,
 )
 from qlop.cli.doctor.connection import Connection
@@ -204,6 +205,7 @@ async def _cluster_areas(
         return [CheckedArea(name="the cluster", results=(failed,))], None
     desired = manifests.desired
     version = connected.version
+    reads = await _results("the status", lambda: status_reads.check(settings, manifests))
     with contextlib.closing(ProxmoxerApi(api_settings)) as api:
         privileges = await _results(
             "the API token", lambda: _privilege_results(api, settings, connected, manifests)
@@ -223,6 +225,7 @@ async def _cluster_areas(
             results=(
                 *_results_now("the nodes", lambda: cluster.check_cluster(observed)),
                 *_endpoint_results(connected, observed),
+                *reads,
                 *keys,
             ),
         ),

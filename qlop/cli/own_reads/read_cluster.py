@@ -7,6 +7,7 @@ from datetime import timedelta
 from functools import partial
 from pathlib import Path
 
+from qlop.adapters.pve.reads.failed_reads import watched
 from qlop.adapters.pve.reads.limits import WantedReads
 from qlop.adapters.settings.settings import Settings
 from qlop.cli.client import daemon_cycle, earlier_manifests, usable_manifests
@@ -70,24 +71,27 @@ def read_status(settings: Settings, *, with_snapshots: bool = False) -> CycleRes
     """Return the state of the cluster, with the risks of all guests. It needs no manifests."""
 
     async def read_all() -> CycleResult:
-        async with for_commands.read_only(
-            settings, await usable_manifests.find(settings)
-        ) as parts:
-            features = parts.cycle_runner.features
-            features.report_risks()
-            with status_line.showing(lambda: status_line.reading_text(parts.observer)):
-                result = await observe(parts)
-                if features.risks and features.risks.awaits_backups:  # Wait once more.
-                    result = await parts.cycle_runner.cycle(read_manifests=False, act=False)
-                status = await features.with_all_protections(result.status, parts.api, parts.clock)
-                result = replace(result, status=status)
-            # Each guest costs a call, so the status of a large cluster would take twice as long.
-            if not with_snapshots or len(result.status.guests) > snapshots.QUICK_LISTS:
-                return result
-            status = await snapshots.read_into(parts.api, result.status, result.status.guests)
-            return replace(result, status=status)
+        tree = await usable_manifests.find(settings)
+        async with for_commands.read_only(settings, tree) as parts:
+            return await status_of(parts, with_snapshots=with_snapshots)
 
     return asyncio.run(read_all())
+
+
+async def status_of(parts: Components, *, with_snapshots: bool) -> CycleResult:
+    """Make all reads of the status, and return it. ``qlop doctor`` makes them too."""
+    features = parts.cycle_runner.features
+    api = watched(parts.api)
+    features.report_risks()
+    with status_line.showing(lambda: status_line.reading_text(parts.observer)):
+        result = await observe(parts)
+        if features.risks and features.risks.awaits_backups:  # Wait once more.
+            result = await parts.cycle_runner.cycle(read_manifests=False, act=False)
+        status = await features.with_all_protections(result.status, api, parts.clock)
+    # Each guest costs a call, so the status of a large cluster would take twice as long.
+    if with_snapshots and len(status.guests) <= snapshots.QUICK_LISTS:
+        status = await snapshots.read_into(api, status, status.guests)
+    return replace(result, status=status)
 
 
 def read_preview(

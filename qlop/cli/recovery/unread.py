@@ -14,17 +14,22 @@ def with_failed_reads(command: Callable[..., int]) -> Callable[..., int]:
 
     @functools.wraps(command)
     def call(**values: object) -> int:
-        from qlop.adapters.pve.reads.failed_reads import FAILED
+        from qlop.adapters.pve.reads import failed_reads
+        from qlop.ports import ErrorKind
 
-        failed: dict[str, str] = {}
-        before = FAILED.set(failed)
-        try:
-            return command(**values)
-        finally:
-            FAILED.reset(before)
-            if failed:
-                title = f"The result may be incomplete. Failed reads from PVE ({len(failed)}):"
-                shown = [f"  {text}" for text in failed.values()][:SHOWN_MAX]
-                terminal.show_on_stderr(line(Span(text, Tone.WARN)) for text in (title, *shown))
+        with failed_reads.noted() as failed:
+            try:
+                return command(**values)
+            finally:
+                # The command itself names a missing privilege, if it needs that.
+                texts = [
+                    f"  {read}: {error}"
+                    for read, error in failed.items()
+                    if error.kind is not ErrorKind.DENIED
+                ]
+                if texts:
+                    title = f"The result may be incomplete. Failed reads from PVE ({len(texts)}):"
+                    shown = (title, *texts[:SHOWN_MAX])
+                    terminal.show_on_stderr(line(Span(text, Tone.WARN)) for text in shown)
 
     return call

@@ -352,5 +352,6 @@ def node_zones(node: NodeName) -> PveCall:
 
 def zone_vnets(node: NodeName, zone: str) -> PveCall:
     """Read the states of the VNets of a zone on a node."""
-    route, at = "/nodes/{node}/sdn/zones/{zone}/content", {"node": node, "zone": zone}
+    route = "/nodes/{node}/sdn/zones/{zone}/content"
+    at = {"node": node, "zone": zone}
     return PveCall(method=Method.GET, route=route, at=at, has_substitute=True)

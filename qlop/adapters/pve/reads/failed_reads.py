@@ -1,6 +1,8 @@
 """Remember the reads of a command that have failed, whatever their readers make of that."""
 
 import asyncio
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
 from http import HTTPStatus
@@ -14,8 +16,19 @@ from qlop.ports import ErrorKind, Json, Method, PortError, PveApi, PveCall
 SILENT_S: Final = 4.0
 """A read that is cancelled sooner was no longer needed. After this time, its reader gave up."""
 
-FAILED: Final[ContextVar[dict[str, str]]] = ContextVar("failed reads")
-"""The message for each read whose last attempt has failed. Only commands set this."""
+FAILED: Final[ContextVar[dict[str, PortError]]] = ContextVar("failed reads")
+"""The error of each read whose last attempt has failed. Only commands set this."""
+
+
+@contextmanager
+def noted() -> Iterator[Mapping[str, PortError]]:
+    """Yield the failed reads of each API that is ``watched`` from now on."""
+    failed: dict[str, PortError] = {}
+    before = FAILED.set(failed)
+    try:
+        yield failed
+    finally:
+        FAILED.reset(before)
 
 
 def watched(api: PveApi) -> PveApi:
@@ -36,7 +49,7 @@ def _is_answer(error: PortError) -> bool:
 @dataclass(frozen=True, slots=True)
 class _Watched:
     api: PveApi
-    failed: dict[str, str]
+    failed: dict[str, PortError]
 
     async def call(self, call: PveCall) -> Json:
         if call.method is not Method.GET or "/agent/" in call.route:  # Agents are often off.
@@ -47,14 +60,16 @@ class _Watched:
         try:
             answer = await self.api.call(call)
         except PortError as error:
-            if _is_answer(error):
+            if _is_answer(error) or (error.is_refusal and call.has_substitute):
                 self.failed.pop(read, None)
-            elif error.kind in {ErrorKind.TRANSIENT, ErrorKind.INVALID}:
-                self.failed[read] = f"{read}: {error}"
+            elif error.kind in {ErrorKind.TRANSIENT, ErrorKind.INVALID, ErrorKind.DENIED}:
+                self.failed[read] = error
             raise
         except asyncio.CancelledError:
             if (waited_s := loop.time() - began) >= SILENT_S:
-                self.failed[read] = f"{read}: no answer in {waited_s:.0f} s"
+                self.failed[read] = PortError(
+                    ErrorKind.TRANSIENT, f"no answer in {waited_s:.0f} s"
+                )
             raise
         self.failed.pop(read, None)
         return answer

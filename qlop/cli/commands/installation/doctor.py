@@ -25,9 +25,9 @@ def doctor(
     """Check everything that qlop needs, and say what to do. Changes nothing.
 
     The command checks the names, certificates and clocks of the nodes, the version and quorum of
-    the cluster, the privileges that the manifests need, storages, templates, bridges, guest
-    agents, SSH, git and disk space. If the daemon or this command meets a bug, it prints the data
-    for a bug report.
+    the cluster, the reads of `qlop status`, the privileges that the manifests need, storages,
+    templates, bridges, guest agents, SSH, git and disk space. If the daemon or this command meets a
+    bug, it prints the data for a bug report.
 
     Exit codes: 0 no check has failed, 1 at least one check has failed. A warning does not change
     the exit code.

@@ -271,7 +271,7 @@ def _expected(
                 else ()
             )
             yield None, vmid
-            yield from ((one.storage, vmid) for one in own if one.storage in storages)
+            yield from ((job.storage, vmid) for job in own if job.storage in storages)
 
 
 def _add(newest: dict[VmId, datetime], more: Mapping[VmId, datetime]) -> None:
