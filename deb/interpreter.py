@@ -2,6 +2,9 @@
 
 Usage: ``interpreter.py PACKAGES TARGET [PREFIX]``. ``PREFIX`` is the path that ``TARGET`` will have
 when the interpreter runs. This file also runs with the Python of Debian 12.
+
+Debian lacks this Python, and compiling it in each build would be slow. It uses the CAs and the time
+zones of the system.
 """
 
 import json

@@ -1,6 +1,16 @@
 """Turn work that makes no progress into an error. Outside a daemon, nothing is watched.
 
 Time is counted in rounds, so a paused machine or a set clock costs only one of them.
+
+Time without progress is a hang, unless the code marks it. So a new task that says nothing fails in
+the tests, instead of hanging in silence.
+
+- A wait for work uses ``clock.sleep`` or ``rest``. In a cycle, these are no progress.
+- A wait for another system or for a turn uses ``waiting``, ``within`` or ``Turns``.
+- Many pieces of work without a pause call ``made``.
+- A lasting subtask uses ``watched``, as does each action, dump and read that outlasts its cycle.
+
+The process of a dump and the download of an image have only their own time limits.
 """
 
 import asyncio

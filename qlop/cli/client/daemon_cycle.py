@@ -1,4 +1,9 @@
-"""Take the cluster from a new cycle of the daemon, so that a command need not read each guest."""
+"""Take the cluster from a new cycle of the daemon, so that a command need not read each guest.
+
+So the same code decides with and without a daemon. If the cycle has any gap, the command reads the
+cluster itself, because only its own reads can name what has failed. The result is a pickle of the
+same version, with only the classes of ``model/``.
+"""
 
 import pickle
 from http import HTTPStatus

@@ -1,1 +1,4 @@
-"""Load balancers, and the routes of published services."""
+"""Load balancers, and the routes of published services.
+
+qlop has no ACME client, because certificates would expire while it is stopped.
+"""

@@ -5,6 +5,8 @@ the row never change. ``qlop.model.formats.name_table`` explains the rows.
 
 Each field of a class must be in its row. If a new field changes what an action does, add it as
 ``field?``. Otherwise one approval would cover all its values.
+
+Make a digest from ``stored_text()``, never from ``repr()``.
 """
 
 ACTIONS = {

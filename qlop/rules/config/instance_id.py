@@ -3,6 +3,10 @@
 PVE's instance id is a digest of the user data and the network data (``generate_nocloud`` and
 ``generate_configdrive2``, PVE/QemuServer/Cloudinit.pm). So a revert brings an earlier id back.
 qlop makes its own digest of the same options. It contains the name of a secret, never its value.
+
+A write that makes a new instance also sends ``ciupgrade=0``, so that it upgrades no packages. That
+is outside the id of the action, so stored approvals stay valid. As a default in manifests, the
+option would make a new instance of every VM.
 """
 
 from dataclasses import replace

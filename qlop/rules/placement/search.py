@@ -3,6 +3,7 @@
 Placing one guest after the other often fails although all of them fit. So the first attempt is
 followed by an exact search (branch and bound). If that reaches its limit, a local search improves
 the result. Limits count steps, not time: the same input always gives the same result.
+OR-tools would be large, and slow to import.
 """
 
 from bisect import bisect_right

@@ -1,4 +1,8 @@
-"""Read qlop's own branches from the server, and remember their links."""
+"""Read qlop's own branches from the server, and remember their links.
+
+Their commit has the trailer ``Qlop-Change``, and qlop as the committer, which each amend, rebase or
+merge by a person changes. So a standby needs no state, and qlop needs no API of a forge.
+"""
 
 import contextlib
 import json

@@ -3,6 +3,10 @@
 The manifests are those of ``bases/hospital``. Each service also has a check of its application,
 ``heal`` with the mode ``act``, and a backup every night. On another site of pvesim, they
 name its nodes and storages instead.
+
+On ``zfs``, the guest in PVE HA has replication jobs that an administrator has made. On
+``two-nodes``, no guest can survive the death of its node, and the server deletes old backups
+itself.
 """
 
 import json

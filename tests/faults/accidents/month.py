@@ -5,6 +5,16 @@
 In the variant ``person``, somebody also runs ``qlop restore --node`` for each dead node.
 It prints the availability of each service, the causes of outages, the lost data, and what
 happened to the backups. ``tests/laws/incidents/month.py`` describes ``--site inherited``.
+
+The command fails in these cases:
+
+- qlop has interrupted a guest that was working.
+- A fuse has stopped qlop from healing a guest.
+- A restore test had a wrong result.
+- A guest with ``survive`` was down for more than five minutes after the death of its node.
+- A fault that only a person can end was not sent, a problem was sent twice, or one was sent on a
+  day without a fault. On such a day, a restore test may only report that it lacks room beside a
+  guest that PVE HA has brought to its node.
 """
 
 import random

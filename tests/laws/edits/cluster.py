@@ -1,4 +1,10 @@
-"""A small, quick cluster that has everything which the drawn manifests name."""
+"""A small, quick cluster that has everything which the drawn manifests name.
+
+A site also gets a NAS and a thin pool, because the edits need files and a second storage. In its
+edits, ``storage: nas`` means the site's own storage. The service has hourly backups, and must get
+one at the end. On ``zfs`` it must also get a copy of each disk, unless qlop holds its replication.
+On ``two-nodes``, the server refuses its retention.
+"""
 
 import re
 from collections.abc import Callable

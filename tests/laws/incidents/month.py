@@ -8,6 +8,11 @@ stopped in the calm hours between the days, unless it is ``awake``, and must tel
 An acceptance without an end is in force all the time.
 With applications, each day also has an accident of one of them.
 A daemon that is awake never restarts, and none of its collections may grow from day to day.
+
+The daemon sees the nightly backups on every fifth day. While it is awake, people also create and
+delete four guests each day. "Invisible downtime" is that of invisible outages, and that while qlop
+had no power or could not read the cluster. Before the first day, the site gets the HA rule that
+qlop recommends for ``erp-db``.
 """
 
 import argparse

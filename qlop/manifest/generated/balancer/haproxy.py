@@ -1,6 +1,7 @@
 """Write the configuration of HAProxy 2.6 and later.
 
-It has empty slots instead of servers. So replicas come and go without a reload.
+It has empty slots instead of servers. So replicas come and go without a reload. One action sets all
+servers, because HAProxy forgets changes on its socket at a reload.
 """
 
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,7 @@
 """Put the pages of the handbook together.
 
 The same facts give the same bytes. The pages have no time of writing, no load and no commit id,
-so git shows only real changes.
+so git shows only real changes. The report has only days that have ended, and ``--check`` keeps them.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
