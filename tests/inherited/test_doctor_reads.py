@@ -66,10 +66,9 @@ def test_doctor_only_warns_of_what_is_no_change_of_pve(tmp_path):
 
 
 def test_refused_list_of_backups_is_no_silence(tmp_path):
-    with adopted(tmp_path, "wiki") as site, pytest.MonkeyPatch.context() as patch:
+    with adopted(tmp_path, "wiki") as site:
         site.add("wiki", "backup: {storage: nas, schedule: '02:00'}")
         site.stop_daemon()
-        patch.delenv("QLOP_NOTIFY_URLS")  # Doctor would wait for a real process in virtual time.
         refuse(site, "*/nas/content")
 
         doctor = site.type("qlop doctor", fails=True)
