@@ -173,5 +173,7 @@ class HiddenBackups:
     logs_since: datetime | None = field(default=None, compare=False)
     logs_gap: str = ""
     """Why earlier logs are unread. Empty if no job needs them."""
+    unread_nodes: tuple[NodeName, ...] = ()
+    """These may have further logs."""
     oldest_tasks: Mapping[NodeName, datetime] = field(default_factory=dict)
     """The start of the oldest task of each node that may have dropped older ones."""

@@ -59,6 +59,31 @@ def test_unread_log_matters_only_if_it_is_of_a_run_in_question(tmp_path, unread,
     assert office.names(kind) == ["erp"]
 
 
+def test_dead_node_hides_only_the_backups_of_guests_that_may_have_been_there(tmp_path):
+    office = office_of(tmp_path, vm(101, "moved", "pve3"))
+    office.wait(9 * DAY_S)
+    for node, call in (
+        ("pve3", "status/stop"),
+        ("pve3", "migrate --target pve1"),
+        ("pve1", "status/start"),
+    ):
+        office.root_runs(f"pvesh create /nodes/{node}/qemu/101/{call}")
+        office.wait(600)
+    office.do("node pve3 down")
+    office.wait(120)
+
+    report = office.report()
+
+    assert office.world.guests[101].node == "pve1"
+    assert names_in(report, "backup-unknown") == ["moved"]
+    assert names_in(report, "no-recent-backup") == ["erp"]
+
+    office.do("node pve3 up")
+    office.wait(300)
+    refuse(office, "/nodes/pve1/tasks")
+    assert office.names("backup-unknown") == ["erp", "moved"]
+
+
 def test_logs_that_take_too_long_are_unknown(tmp_path):
     office = office_of(tmp_path)
     office.root_runs(f"{BY_HAND} --storage nas")

@@ -136,9 +136,20 @@ class Storages:
             return ""
         if name in hidden.doubts or name not in hidden.newest:
             return hidden.doubts.get(name, f"storage {name} has not been read yet")
-        if name in hidden.from_task_logs and hidden.logs_since and since < hidden.logs_since:
+        if name not in hidden.from_task_logs:
+            return ""
+        is_elsewhere = guest.node not in hidden.unread_nodes and self._has_stayed(guest, since)
+        if hidden.unread_nodes and not is_elsewhere:
+            return f"the backup tasks of {', '.join(hidden.unread_nodes)} could not be read"
+        if hidden.logs_since and since < hidden.logs_since:
             return hidden.logs_gap or f"the API token may not list older backups on {name}"
         return ""
+
+    def _has_stayed(self, guest: ObservedGuest, since: datetime) -> bool:
+        """Return whether a guest has run on its node all the time. A move starts a new process."""
+        load = self._observed.usage.guests.get(guest.vmid)
+        span_s = (self._observed.taken_at - since).total_seconds()
+        return load is not None and load.uptime_s > span_s
 
     def target(
         self,

@@ -114,18 +114,20 @@ class HiddenBackupReader:
         if not logged:
             return HiddenBackups(newest=newest, doubts=doubts)
         since = _needed_since(observed)
-        tasks, doubt = await self._tasks(observed, rights, since)
+        tasks, unread_nodes = await self._tasks(observed, rights, since)
         missing = {*_expected(observed, logged.keys())}
         unread = await self._add_logs(logged, tasks, missing, observed)
         self._add_dropped(logged, since)
         for node in sorted({observed.guests[vmid].node for name, vmid in missing if name}):
-            doubt = doubt or await self._read_oldest(node, observed.taken_at)
+            if node not in unread_nodes and not await self._read_oldest(node, observed.taken_at):
+                unread_nodes.add(node)
         return HiddenBackups(
             newest=newest,
-            doubts=doubts | dict.fromkeys(logged if doubt else (), doubt),
+            doubts=doubts,
             from_task_logs=tuple(logged),
             logs_since=max((task.ended_at or observed.taken_at for task in unread), default=since),
             logs_gap="the log of a backup task could not be read" if unread else "",
+            unread_nodes=tuple(sorted(unread_nodes)),
             oldest_tasks=dict(self._oldest),
         )
 
@@ -168,22 +170,22 @@ class HiddenBackupReader:
             if log.storage in newest:
                 _add(newest[log.storage], log.times)
 
-    async def _read_oldest(self, node: NodeName, now: datetime) -> str:
-        """Note how far the task list of a node reaches. Return why that is unknown."""
+    async def _read_oldest(self, node: NodeName, now: datetime) -> bool:
+        """Note how far the task list of a node reaches. Return whether that is known."""
         if node in self._oldest_read_at and abs(now - self._oldest_read_at[node]) < OLDEST_EVERY:
-            return ""
+            return True
         answer = await ask(self._api, oldest_tasks(node), parse.parse_tasks, TIMEOUT_S)
         if isinstance(answer, Unknown):
-            return f"the backup tasks of {node} could not be read"
+            return False
         self._oldest_read_at[node] = now
         if answer.value:
             self._oldest[node] = answer.value[-1].started_at
-        return ""
+        return True
 
     async def _tasks(
         self, observed: Observed, rights: TokenRights, since: datetime
-    ) -> tuple[tuple[ObservedTask, ...], str]:
-        """Return the recent backup tasks. Without ``Sys.Audit``, PVE leaves them out silently."""
+    ) -> tuple[tuple[ObservedTask, ...], set[NodeName]]:
+        """Return the recent backup tasks, and the unread nodes. PVE hides tasks without ``Sys.Audit``."""
         nodes = [
             node
             for node in sorted(observed.nodes)
@@ -198,10 +200,9 @@ class HiddenBackupReader:
             for node, one in zip(nodes, answers, strict=True)
             if isinstance(one, Known) and len(one.value) < TASKS_MAX
         }
-        unread = ", ".join(sorted(observed.nodes.keys() - read.keys()))
         return (
             parse.newest_first(task for tasks in read.values() for task in tasks),
-            unread and f"the backup tasks of {unread} could not be read",
+            observed.nodes.keys() - read.keys(),
         )
 
     async def _log(self, task: ObservedTask, observed: Observed) -> _Logged | None:
