@@ -98,3 +98,17 @@ def test_remedy_ends_the_error_of_a_shutdown_that_a_person_began(tmp_path, is_ow
         follow(site, shown)
 
         assert (site.guest(CT).is_running, ha_state(site)) == (False, "stopped"), shown
+
+
+def test_remedy_for_the_error_of_a_container_of_the_team_ends_with_its_start(tmp_path):
+    with adopted(tmp_path, CT) as site:
+        site.in_api("POST", "/cluster/ha/resources", sid=f"ct:{VMID}", state="started")
+        site.do(f"guest {VMID} acpi deaf")
+        site.in_gui(CT, "POST", "/status/shutdown")
+        site.sleep_through(120)
+        assert ha_state(site) == "error"
+
+        shown = said(site, f"qlop drain {HOME} --dry-run")
+        follow(site, shown)
+
+        assert (site.guest(CT).is_running, ha_state(site)) == (True, "started"), shown

@@ -123,11 +123,15 @@ def ha_force_remedy(guest: ObservedGuest) -> str:
     )
 
 
-def ha_error_remedy(guest: ObservedGuest, then: str) -> str:
-    """Return how a person ends the state ``error``. PVE HA accepts only ``disabled`` then."""
+def ha_error_remedy(guest: ObservedGuest, then: str = "") -> str:
+    """Return how a person ends the state ``error``. PVE HA accepts only ``disabled`` then.
+
+    ``then`` replaces the last step, which starts the guest again.
+    """
     cause = "Find the cause in the failed tasks of the guest, and correct it."
     disable = f"Then run on a node: `ha-manager set {ha_id(guest)} --state disabled`."
-    return joined([cause, ha_force_remedy(guest), disable, then])
+    start = f"This stops the guest. To start it: `ha-manager set {ha_id(guest)} --state started`."
+    return joined([cause, ha_force_remedy(guest), disable, then or start])
 
 
 def ha_problem(observed: Observed) -> tuple[str, str] | None:

@@ -128,10 +128,7 @@ def _of_cluster(
             "Check the nodes, and the rules under Datacenter > HA.",
         )
     if guest.ha_state == "error":
-        yield (
-            "Its state in PVE HA is error.",
-            power.ha_error_remedy(guest, "This stops the guest."),
-        )
+        yield "Its state in PVE HA is error.", power.ha_error_remedy(guest)
     elif guest.ha_state in _NOT_RECOVERED:
         yield (
             f"Its state in PVE HA is {guest.ha_state}.",
