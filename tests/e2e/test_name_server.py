@@ -114,7 +114,9 @@ def test_commands_use_the_known_address_and_verify_the_name(site: Site, names: N
     file = site.journal.with_name("addresses.json")
     assert not names.is_up()
 
-    assert f"https://pve1:{port} answers: PVE" in site.qlop("doctor").stdout
+    doctor = " ".join(site.qlop("doctor").stdout.split())
+    assert f"https://pve1:{port} can't be resolved. qlop uses its last address." in doctor
+    assert "All reads of the status work." in doctor
     unknown = site.qlop("doctor", QLOP_API_ENDPOINTS=f"other:{port}")
     assert "the host name can't be resolved" in " ".join(unknown.stdout.split())
 

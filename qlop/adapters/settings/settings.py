@@ -2,13 +2,14 @@
 
 from datetime import timedelta
 from pathlib import Path
-from typing import override
+from typing import Self
 
 from pydantic import (
     Field,
     SecretStr,
     ValidationInfo,
     field_validator,
+    model_validator,
 )
 
 from qlop.adapters.settings.connections import (
@@ -121,8 +122,8 @@ class Settings(Section):
                 )
         return standby
 
-    @override
-    def model_post_init(self, context: object, /) -> None:
+    @model_validator(mode="after")
+    def _keeps_addresses(self) -> Self:
         """Let the sections keep the addresses of their hosts beside the journal."""
         for section in filter(None, (self.api, self.ssh, self.node_ssh, self.etcd, self.standby)):
             section.addresses.file = self.journal.with_name(known_addresses.FILE_NAME)
@@ -132,6 +133,7 @@ class Settings(Section):
         if self.etcd is not None:
             hosts += [member.host for member in self.etcd.endpoints]
         self.api.addresses.hosts = tuple(hosts)
+        return self
 
     @property
     def orders_file(self) -> Path:

@@ -25,7 +25,7 @@ class KnownAddresses:
 
     file: Path | None = None
     hosts: tuple[str, ...] = ()
-    _answered: dict[str, str] = field(default_factory=dict)
+    _unwritten: dict[str, str] = field(default_factory=dict)
     _resolved: dict[str, list[str]] = field(default_factory=dict)
     """The result of the last look-up. A late answer is used for the next connection."""
     _look_ups: dict[str, threading.Thread] = field(default_factory=dict)
@@ -46,6 +46,10 @@ class KnownAddresses:
             return resolved
         self._waits_s[host] = WAIT_AGAIN_S
         return [*dict.fromkeys([*resolved, remembered])]
+
+    def is_unresolved(self, host: str) -> bool:
+        """Return whether the last look-up has failed, so that only the remembered address works."""
+        return host in self._waits_s and not self._resolved.get(host)
 
     def connect(self, host: str, port: int, timeout_s: float | None) -> socket.socket:
         """Return a connection to the first address that accepts one, or raise ``OSError``."""
@@ -87,12 +91,15 @@ class KnownAddresses:
         if _is_address(host):
             return
         with self._lock, suppress(OSError):  # The next connection tries to write it again.
-            self._answered[host] = address
-            if self.file is not None and self._stored().get(host) != address:
+            self._unwritten[host] = address
+            if self.file is None:
+                return
+            if self._remembered() != self._stored():
                 atomic_file.write(self.file, json.dumps(self._remembered()).encode(), FILE_MODE)
+            self._unwritten = {}
 
     def _remembered(self) -> dict[str, str]:
-        return self._stored() | self._answered
+        return self._stored() | self._unwritten
 
     def _stored(self) -> dict[str, str]:
         """Return the usable entries of the file. Another process may have written it meanwhile."""

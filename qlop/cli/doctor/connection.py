@@ -55,6 +55,11 @@ def _result(answer: Answer, settings: ApiSettings, *, is_usable: bool) -> CheckR
     report = warning if is_usable and not answer.is_refused else failure
     if found := endpoints.warnings(answer, settings, datetime.now(UTC)):
         return report(found[0].message, found[0].hint)
+    if answer.error is None and settings.addresses.is_unresolved(answer.endpoint.host):
+        return warning(
+            f"The name of {answer.endpoint.url} can't be resolved. qlop uses its last address.",
+            "Check the name server, and its record of this name.",
+        )
     if answer.error is None:
         return _certificate_result(answer, is_pinned=bool(settings.fingerprints))
     return report(

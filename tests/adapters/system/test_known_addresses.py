@@ -109,6 +109,18 @@ def test_file_is_written_only_for_a_change_and_keeps_other_entries(file: Path) -
     assert file.stat().st_mode & stat.S_IROTH, "the daemon reads what root has written"
 
 
+def test_address_that_another_part_has_found_later_wins(names: NameServer, file: Path) -> None:
+    ssh, api = KnownAddresses(file), KnownAddresses(file)
+    ssh.note("pve1", OLD)
+    api.note("pve1", NEW)
+    ssh.note("pve2", OLD)
+    assert not ssh.is_unresolved("pve1")
+
+    assert (ssh.find("pve1"), ssh.is_unresolved("pve1")) == ([NEW], True)
+    names.addresses = {"pve1": [NEW]}
+    wait_until(lambda: ssh.find("pve1") and not ssh.is_unresolved("pve1"))
+
+
 @pytest.mark.parametrize("content", [b"", b"\xff{", b"[1]", b'{"pve1": 5}', b'{"pve1": "pve2"}'])
 def test_damaged_file_is_ignored_and_replaced(file: Path, content: bytes) -> None:
     file.write_bytes(content)
