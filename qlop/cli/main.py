@@ -11,6 +11,7 @@ from typing import Annotated
 import typer
 
 from qlop.cli import options
+from qlop.cli.client.chosen_commit import CHOSEN_COMMIT
 from qlop.cli.client.find_zone import with_site_zone
 from qlop.cli.help import overview, usual_words
 from qlop.cli.help.command_table import COMMANDS, GROUPS, RECOVERY
@@ -98,6 +99,7 @@ def outcome(arguments: Sequence[str]) -> int:
         return _outcome(arguments[1:] if arguments and arguments[0] in GROUPS else arguments)
     finally:
         SITE_ZONE.use(None)
+        CHOSEN_COMMIT.forget()
 
 
 def _outcome(arguments: Sequence[str]) -> int:

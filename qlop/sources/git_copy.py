@@ -76,15 +76,21 @@ class GitCopy:
         if self._last_used() != own:
             atomic_file.write(self._in_use, "\n".join(own).encode())
 
-    async def inherit(self, refs: Sequence[str]) -> None:
-        """Take these refs from the copy that was in use before the URL or the branch was changed.
+    def former(self) -> Path | None:
+        """Return the copy with the commit in force, if the URL or the branch was changed since.
 
         Another ``git.path`` would select manifests of that commit that were never in force.
         """
         place, path = self._last_used()
         if place in {"", self.directory.name} or path != (self.settings.path or ""):
+            return None
+        return (self.directory.parent / place / self.repository.name).absolute()
+
+    async def inherit(self, refs: Sequence[str]) -> None:
+        """Take these refs from the former copy, if there is one."""
+        former = self.former()
+        if former is None:
             return
-        former = (self.directory.parent / place / self.repository.name).absolute()
         patterns = (f"+{ref}*:{ref}*" for ref in refs)  # With a pattern, a ref may be missing.
         fetch = (*_FETCH, "--prune", "--", str(former), *patterns)
         with contextlib.suppress(GitError):  # That copy may be deleted or damaged.

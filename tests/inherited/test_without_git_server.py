@@ -71,3 +71,5 @@ def test_command_has_the_commit_that_was_just_pushed_unless_the_daemon_refuses_i
         assert "erp-app.yaml" in shown
         assert f"uses commit {site.view().status.commit.short_id}" in shown
         assert len(backups_of(site, 104)) == 2
+        site.stop_daemon()
+        assert "erp-app.yaml" in said(site, "qlop status", fails=True)

@@ -277,9 +277,7 @@ CASES = {
         add("snapshots: {schedule: '1,2 8 * * *', retain: {last: 5}, prune: true}"),
         (300, "replace", {"web.yaml": ["schedule: '1,2 8 * * *', retain: {last: 5}, ", ""]}),
     ),
-    "changes/power: ha-manager set": Case(
-        "own-ha-power", first=("sim", "faults clear")
-    ),
+    "changes/power: ha-manager set": Case("own-ha-power", first=("sim", "faults clear")),
     "changes/leftovers: pvesm free": Case(
         "survive-a-dead-node",
         (

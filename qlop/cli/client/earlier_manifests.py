@@ -8,7 +8,6 @@ import contextlib
 from dataclasses import dataclass
 from pathlib import Path
 
-from qlop.adapters.settings.git import GitSettings
 from qlop.adapters.settings.settings import Settings
 from qlop.cli.client import daemon_client, daemon_plan
 from qlop.cli.client.daemon_client import DaemonReply
@@ -72,7 +71,7 @@ async def find(
         return None  # The newest commit is planned, or a review has read it.
     with contextlib.suppress(PortError, OSError):
         async with asyncio.timeout(WAIT_S):
-            fetched = await _fetched(settings.git, commit)
+            fetched = await _fetched(settings, commit)
         return await _of_cluster(fetched, planned)
     return None
 
@@ -84,11 +83,11 @@ def _is_other_folder(directory: Path, own: Path) -> bool:
         return False
 
 
-async def _fetched(git: GitSettings, commit: str) -> SourceTree:
+async def _fetched(settings: Settings, commit: str) -> SourceTree:
     """Return the manifests of a commit, by default of the newest one."""
-    if commit:
-        return await manifest_sources.fetched_manifests(git, commit)
-    return await manifest_sources.newest_manifests(git)
+    if commit and settings.git is not None:
+        return await manifest_sources.fetched_manifests(settings.git, commit)
+    return await manifest_sources.newest_manifests(settings)
 
 
 async def _of_cluster(source: Source, planned: Desired) -> Desired | None:

@@ -43,26 +43,30 @@ async def manifests_for_command(
 
 async def source_for_command(settings: Settings) -> Source:
     """Return the directory of the manifests, or the result of ``newest_manifests``."""
-    return await newest_manifests(settings.git) if settings.git else settings.desired_state
+    return await newest_manifests(settings) if settings.git else settings.desired_state
 
 
-async def newest_manifests(settings: GitSettings, limit_s: float | None = None) -> SourceTree:
-    """Return the manifests of the newest commit.
+async def newest_manifests(settings: Settings, limit_s: float | None = None) -> SourceTree:
+    """Return the manifests of the newest commit, if it passes the checks of the daemon.
 
     A command has its own copy of a git repository. It may run as another user than the daemon.
 
     Raises:
         PortError: if the repository can't be fetched within ``limit_s``.
     """
+    git = settings.git
+    assert git is not None, "the manifests are in git"
     with tempfile.TemporaryDirectory(prefix="qlop-") as directory:
-        mirror = GitMirror(settings, Path(directory))
+        mirror = GitMirror(git, Path(directory))
         try:
+            if git.signers is not None:
+                mirror.go_on_from(GitMirror(git, settings.git_directory))
             await asyncio.wait_for(mirror.fetch(), limit_s)
         except TimeoutError:
-            text = f"{settings.url} has not answered within {limit_s:.0f} s."
+            text = f"{git.url} has not answered within {limit_s:.0f} s."
             raise PortError(ErrorKind.TRANSIENT, text) from None
         except GitError as error:
-            message = f"{settings.url} can't be used: {error}"
+            message = f"{git.url} can't be used: {error}"
             text = f"{message} {error.hint}" if error.hint else message
             raise PortError(ErrorKind.TRANSIENT, text) from error
         return await asyncio.to_thread(git_tree.load, mirror.source)

@@ -8,9 +8,11 @@ import pytest
 
 from qlop.adapters.settings.settings import Settings
 from qlop.cli.client import usable_manifests
+from qlop.cli.client.chosen_commit import CHOSEN_COMMIT
 from qlop.ports import PortError
 from qlop.sources.git_command import GitError
 from qlop.sources.git_mirror import GitMirror
+from tests.adapters.remote import sshd
 from tests.sources import git_server
 from tests.sources.git_server import CLUSTER
 
@@ -46,8 +48,14 @@ def in_force(clone):
     return commit
 
 
-def taken(settings):
-    return asyncio.run(usable_manifests.find(settings)).commit.id
+@pytest.fixture(autouse=True)
+def _one_command():
+    yield
+    CHOSEN_COMMIT.forget()
+
+
+def taken(settings, **how):
+    return asyncio.run(usable_manifests.find(settings, **how)).commit.id
 
 
 def test_valid_newest_commit_is_taken_without_a_note(clone, capsys):
@@ -60,11 +68,13 @@ def test_valid_newest_commit_is_taken_without_a_note(clone, capsys):
 
 def test_last_good_commit_replaces_a_typo_that_the_daemon_has_fetched(clone, capsys):
     good = in_force(clone)
-    clone.push(TYPO, "Make a typo")
+    typo = clone.push(TYPO, "Make a typo")
     asyncio.run(mirror_of(settings_of(clone)).fetch())
 
-    assert taken(settings_of(clone)) == good
-    assert f"uses commit {good[:10]}, which is " in capsys.readouterr().err
+    assert taken(settings_of(clone), even_with_errors=True) == typo
+    assert capsys.readouterr().err == ""
+    assert [taken(settings_of(clone)) for _ in range(2)] == [good, good]
+    assert capsys.readouterr().err.count(f"uses commit {good[:10]}, which is ") == 1
 
 
 def test_unsigned_commit_in_the_copy_of_the_daemon_is_not_taken(clone, tmp_path):
@@ -76,6 +86,26 @@ def test_unsigned_commit_in_the_copy_of_the_daemon_is_not_taken(clone, tmp_path)
         asyncio.run(mirror_of(settings).fetch())
 
     assert taken(settings) == good
+
+
+def test_signed_branch_that_was_reset_is_refused_as_by_the_daemon(clone, tmp_path, capsys):
+    key = sshd.keygen(tmp_path / "ani")
+    signers = tmp_path / "signers"
+    signers.write_text(f"ani@example.org {key.with_suffix('.pub').read_text()}")
+    settings = settings_of(clone, signers=signers)
+    clone.configuration = ["gpg.format=ssh", f"user.signingKey={key}"]
+    good = clone.push({"cluster.yaml": CLUSTER}, "Begin", "-S")
+    asyncio.run(mirror_of(settings).fetch())
+    clone.push(EDIT, "Begin again", "-S", "--amend")
+
+    assert taken(settings) == good
+    assert "was rewritten" in capsys.readouterr().err
+
+
+def test_commit_in_force_outlasts_a_change_to_a_server_that_is_not_ready(clone, tmp_path):
+    good = in_force(clone)
+
+    assert taken(settings_of(clone, url=str(tmp_path / "spare.git"))) == good
 
 
 def test_git_server_that_hangs_is_not_awaited(clone, capsys, monkeypatch):
@@ -94,5 +124,7 @@ def test_without_a_good_commit_the_command_has_the_error(clone, monkeypatch):
     assert taken(settings_of(clone)) == typo
 
     shutil.rmtree(clone.origin)
+    assert taken(settings_of(clone)) == typo, "a command fetches once"
+    CHOSEN_COMMIT.forget()
     with pytest.raises(PortError, match="can't be used"):
         taken(settings_of(clone))

@@ -129,7 +129,9 @@ def _status_now(
     from qlop.prediction.preview import problem_of
 
     result = read_cluster.read_status(
-        options.settings_of(config, overrides), with_snapshots=is_whole or as_json
+        options.settings_of(config, overrides),
+        with_snapshots=is_whole or as_json,
+        shows_errors=True,
     )
     if any(health.condition is Condition.UNKNOWN for health in result.status.healths):
         terminal.show_note("this command does not wait for health checks; the daemon runs them")
