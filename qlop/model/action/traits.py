@@ -437,9 +437,7 @@ def shuts_down_without_force(action: GuestAction) -> bool:
 
 
 def shuts_container_down(action: GuestAction) -> bool:
-    """Return whether an action needs a shutdown of a container, which PVE would pass to PVE HA."""
-    if isinstance(action, MigrateGuest):
-        return action.mode is MigrationMode.RESTART
+    """Return whether an action shuts a container down, or reboots it without force."""
     is_shutdown = isinstance(action, ShutdownGuest) or shuts_down_without_force(action)
     return is_shutdown and action.kind is GuestKind.CONTAINER
 

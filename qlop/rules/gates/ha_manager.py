@@ -4,8 +4,9 @@ Starts and moves go through the manager of PVE HA. For four changes, its resourc
 ``ignored`` first, and qlop waits until the manager has released the guest:
 
 - The shutdown of a VM without force. The manager always stops a VM by force after the timeout.
-- Each shutdown of a container, also in a reboot or a move. The manager never uses force, and gives
-  the container up if it keeps running. In a move, it waits only a minute (``PVECT.pm``).
+- Each shutdown of a container, also in a reboot. The manager never uses force, and gives the
+  container up if it keeps running (``PVECT.pm``). It keeps the move of a container that is not known
+  to be slow, so that it recovers the container if the node dies meanwhile.
 - A rollback of the disks. The manager would start the guest meanwhile, and then move it.
 - The end of a guest that is being replaced. It must never start by itself again.
 
@@ -17,12 +18,14 @@ from qlop.model.action.action_id import action_id
 from qlop.model.action.traits import TRAITS, shuts_container_down, shuts_down_without_force
 from qlop.model.action.verb import Verb, verb_of
 from qlop.model.cluster.cluster_object import COMMENT, ObservedObject, mark_text, without_mark
-from qlop.model.guest.guest import Power
+from qlop.model.guest.guest import MigrationMode, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.observed import ha_objects
+from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlannedObject, ProposedAction
 from qlop.model.subject import SubjectKind
 from qlop.model.verdict import Held, Hold
+from qlop.rules.builder import power_tasks
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.config.config_diff import change_of
 from qlop.rules.ownership import ha
@@ -30,6 +33,8 @@ from qlop.rules.preconditions import availability
 
 RELEASED = "Ignored during a change."
 """The end of the comment of such a resource. It tells qlop's ``ignored`` from that of a person."""
+_USUAL_GRACE_S = 180
+"""The default of ``shutdown.timeout``. A longer one says that a guest is slow."""
 
 
 def stuck_hold(builder: PlanBuilder, step: ProposedAction) -> Held | None:
@@ -52,7 +57,9 @@ def release_guests(builder: PlanBuilder) -> None:
         name = ha_objects.resource_of(guest).object_id
         if name in builder.object_actions or name in builder.inputs.history.objects_in_flight:
             builder.hold(subject, _waiting("qlop changes the HA resource of the guest first."))
-        elif (why := _reason_to_release(first)) and guest.is_ha_managed:
+            continue
+        why = _reason_to_release(first) or _reason_to_move_alone(builder, first, guest)
+        if why and guest.is_ha_managed:
             builder.hold(subject, _release(builder, resources[name], why))
 
 
@@ -81,6 +88,20 @@ def _reason_to_release(planned: ProposedAction) -> str:
     if shuts_down_without_force(action):
         return "PVE HA would otherwise end the shutdown of the guest by force"
     return ""
+
+
+def _reason_to_move_alone(
+    builder: PlanBuilder, planned: ProposedAction, guest: ObservedGuest
+) -> str:
+    """Return why PVE HA would not get a container shut down for its move, empty if it may."""
+    action = planned.action
+    if not isinstance(action, MigrateGuest) or action.mode is not MigrationMode.RESTART:
+        return ""
+    want = builder.inputs.desired.guests.get(action.subject)
+    if want is not None and want.may_stop:
+        return "PVE HA would not stop it by force"
+    is_slow = action.grace_s > _USUAL_GRACE_S or power_tasks.has_ignored_shutdown(builder, guest)
+    return "PVE HA would not wait long enough for its shutdown" if is_slow else ""
 
 
 def _release(builder: PlanBuilder, resource: ObservedObject, why: str) -> Held:

@@ -71,7 +71,7 @@ RESTARTING_MOVE = replace(MOVE, action=replace(MOVE.action, mode=MigrationMode.R
         "start in error": (in_ha("error", Power.STOPPED), START, True),
         "forced shutdown": (in_ha("started"), FORCED, False),
         "forced shutdown of a container": (in_ha("started"), OF_CONTAINER, True),
-        "move with a restart": (in_ha("started"), RESTARTING_MOVE, True),
+        "move with a restart": (in_ha("started"), RESTARTING_MOVE, False),
         "shutdown in unmanaged HA": (in_ha("started", is_own=False), FORCED, True),
         "shutdown without force": (in_ha("started"), GENTLE, True),
         "the same while ignored": (in_ha("ignored"), GENTLE, False),
