@@ -22,7 +22,7 @@ def log_of(*lines):
 def test_notes_are_no_options():
     log = log_of(
         "INFO: starting new backup job: vzdump 100 101 --storage nas --notes-template"
-        " 'x --storage 7 --quiet 1'"
+        " 'it'\\''s --storage 7 --quiet 1'"
     )
     assert (log.storage, log.named, log.is_scheduled) == ("nas", {100, 101}, False)
 
@@ -81,9 +81,33 @@ def test_each_saved_guest_has_the_time_of_its_turn(hour):
         "INFO: archive file size: 1GB",
     )
 
-    times = log.times(datetime(2026, 11, 30, 1, tzinfo=UTC))
+    times = log.times(datetime(2026, 11, 30, 1, tzinfo=UTC), datetime(2026, 11, 30, 2, tzinfo=UTC))
 
     assert times == {100: datetime(2026, 11, 30, 1, 40, tzinfo=UTC)}
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "minutes"),
+    [("01:50", "03:05", [0, 20]), ("02:50", "02:05", [0, 0])],
+    ids=["spring", "autumn"],
+)
+def test_change_of_the_clocks_moves_no_backup_out_of_its_task(first, second, minutes):
+    began = datetime(2027, 3, 28, 0, 50, tzinfo=UTC)
+    log = log_of(
+        *(VM, f"INFO: Backup started at 2027-03-28 {first}:00", "INFO: archive file size: 1GB"),
+        *(CONTAINER, f"INFO: Backup started at 2027-03-28 {second}:00"),
+        "INFO: archive file size: 1GB",
+    )
+
+    times = log.times(began, began + timedelta(minutes=20))
+
+    assert [times[100], times[101]] == [began + timedelta(minutes=one) for one in minutes]
+
+
+def test_log_whose_file_is_gone_is_unknown():
+    answer = [{"n": 1, "t": "unable to open file - No such file or directory"}]
+
+    assert isinstance(parse_backup_log(answer), Unknown)
 
 
 @pytest.mark.parametrize(
@@ -93,6 +117,7 @@ def test_each_saved_guest_has_the_time_of_its_turn(hour):
         ("INFO: creating vzdump archive '/mnt/nas/dump/vzdump-qemu-100.vma'", "nas"),
         ("INFO: creating vzdump archive '/root/vzdump-qemu-100.vma'", ""),
         ("INFO: creating Proxmox Backup Server archive 'vm/100/2026-11-30T01:00:00Z'", "pbs"),
+        ("INFO: sending archive to stdout", ""),
     ],
 )
 def test_log_has_one_storage(line, storage):
@@ -108,4 +133,6 @@ def test_log_has_one_storage(line, storage):
         ("pve1", ""): defaults("pbs"),
     }
 
-    assert log_of(line).storage_by("pve1", places) == storage
+    log = log_of(line, VM, line, "INFO: Finished Backup of VM 100")
+
+    assert log.storage_by("pve1", places) == storage

@@ -72,18 +72,24 @@ class BackupLog:
         """
         if self.storage:
             return self.storage
+        if not self.folder and not self.server_times:  # It has written to its standard output.
+            return ""
         for (place, name), found in defaults.items():
             is_candidate = place == node and bool(name) == bool(self.folder)
             if is_candidate and isinstance(found, Known) and found.value.folder == self.folder:
                 return found.value.storage
         return ""
 
-    def times(self, started_at: datetime) -> dict[VmId, datetime]:
-        """Return the time of each complete backup, given the start of the task.
+    def times(self, started_at: datetime, ended_at: datetime) -> dict[VmId, datetime]:
+        """Return the time of each complete backup, given those of the task.
 
         The first guest shows the time zone. After a long wait for the lock, the times are too early.
+        After the start of summer time, they are up to an hour too late, but never after the task.
         """
-        first = min(self.local_times.values(), default=started_at)
+        first = next(iter(self.local_times.values()), started_at)
         offset = (first - started_at) // _ZONE_STEP * _ZONE_STEP
-        times = {vmid: self.local_times.get(vmid, first) - offset for vmid in self.saved}
+        times = {}
+        for vmid in self.saved:
+            at = self.local_times.get(vmid, first) - offset
+            times[vmid] = max(started_at, min(at, ended_at))
         return times | dict(self.server_times)

@@ -215,7 +215,7 @@ class HiddenBackupReader:
         storage = await self._storage_of(log.value, task.node, observed)
         if storage is None:
             return None
-        times = log.value.times(task.started_at)
+        times = log.value.times(task.started_at, task.ended_at or observed.taken_at)
         logged = _Logged(started_at=task.started_at, storage=StorageId(storage), times=times)
         if task.exit_status:
             self._logs[task.upid] = logged

@@ -15,7 +15,9 @@ from qlop.model.ids import VmId
 from qlop.ports import Json
 
 _COMMAND = "INFO: starting new backup job: vzdump"
-_OPTION = re.compile(r" --([\w-]+) ('[^']*'|\S+)")
+_OPTION = re.compile(r" --([\w-]+) ((?:'[^']*'|\\'|\S)+)")
+_NO_FILE = "unable to open file"
+"""The only line if the file of a log is gone (``dump_logfile``). The status is still 200."""
 _STARTED = re.compile(r"INFO: Starting Backup of VM (\d+) \((\w+)\)")
 _ON_SERVER = re.compile(r"INFO: creating Proxmox Backup Server archive '(?:vm|ct)/(\d+)/(\S+Z)'")
 _IN_FOLDER = re.compile(r"INFO: creating vzdump archive '(.*)/")
@@ -46,6 +48,8 @@ _PHASES = (
 def parse_backup_log(payload: Json) -> BackupLog:
     """Return what a task was asked to do, what it has done, and what it does now."""
     lines = [text(row, "t") for row in rows_of(payload)]
+    if len(lines) == 1 and lines[0].startswith(_NO_FILE):
+        raise FormatError(lines[0])
     log = _with_results(_beginning(lines), lines)
     return _with_progress(log, lines)
 
