@@ -33,7 +33,10 @@ class KnownAddresses:
     _lock: threading.Lock = field(default_factory=threading.Lock, compare=False)
 
     def find(self, host: str) -> list[str]:
-        """Return the name server's addresses, or else the remembered one, or else only ``host``."""
+        """Return the name server's addresses, and then the remembered one. Without that, ``host``.
+
+        When the site's name server fails, the next one may know only a public address.
+        """
         remembered = self._remembered().get(host)
         if remembered is None:
             return [host]
@@ -41,10 +44,8 @@ class KnownAddresses:
         look_up.join(self._waits_s.get(host, WAIT_S))
         # A name server may rotate its answers. The file must not change with each of them.
         resolved = sorted(self._resolved.get(host, ()), key=lambda address: address != remembered)
-        if resolved and not look_up.is_alive():
-            self._waits_s[host] = WAIT_S
-            return resolved
-        self._waits_s[host] = WAIT_AGAIN_S
+        has_answered = bool(resolved) and not look_up.is_alive()
+        self._waits_s[host] = WAIT_S if has_answered else WAIT_AGAIN_S
         return [*dict.fromkeys([*resolved, remembered])]
 
     def is_unresolved(self, host: str) -> bool:

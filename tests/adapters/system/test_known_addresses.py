@@ -41,7 +41,7 @@ def file(tmp_path: Path) -> Path:
     ("answer", "tried"),
     [
         pytest.param({}, [OLD], id="no-such-name"),
-        pytest.param({"pve1": [NEW]}, [NEW], id="name-server-wins"),
+        pytest.param({"pve1": [NEW]}, [NEW, OLD], id="name-server-wins"),
         pytest.param({"pve1": [NEW, OLD]}, [OLD, NEW], id="rotated-answer"),
     ],
 )
@@ -79,7 +79,7 @@ def test_hanging_name_server_delays_only_the_first_connection(
 def test_late_answer_is_tried_first_by_the_next_connection(names: NameServer, file: Path) -> None:
     known = KnownAddresses(file)
     names.addresses = {"pve1": [NEW]}
-    assert known.find("pve1") == [NEW]
+    known.find("pve1")
     names.answers.clear()
 
     assert known.find("pve1") == [NEW, OLD]
