@@ -72,4 +72,6 @@ def test_command_has_the_commit_that_was_just_pushed_unless_the_daemon_refuses_i
         assert f"uses commit {site.view().status.commit.short_id}" in shown
         assert len(backups_of(site, 104)) == 2
         site.stop_daemon()
-        assert "erp-app.yaml" in said(site, "qlop status", fails=True)
+        status = said(site, "qlop status", fails=True)
+        assert "The newest commit has errors" in status
+        assert "SAFE?" in status

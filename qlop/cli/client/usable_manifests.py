@@ -28,11 +28,10 @@ _LAST_GOOD: Final = [git_tree.NEWEST, git_tree.ACTIVE]
 """The daemon starts with these. Both have passed its checks of signatures and rings."""
 
 
-async def find(settings: Settings, *, even_with_errors: bool = False) -> SourceTree | None:
+async def find(settings: Settings) -> SourceTree | None:
     """Return the commit of a running daemon, else the newest one, else the last good one.
 
-    Return None if the manifests are in a directory. With ``even_with_errors``, the last good
-    commit replaces only one that can't be fetched.
+    Return None if the manifests are in a directory.
 
     Raises:
         PortError: if the repository can't be fetched, and the daemon has left no good commit.
@@ -53,7 +52,7 @@ async def find(settings: Settings, *, even_with_errors: bool = False) -> SourceT
     if CHOSEN_COMMIT.without_daemon is None:
         CHOSEN_COMMIT.without_daemon = await _newest_or_kept(settings, copy)
     chosen = CHOSEN_COMMIT.without_daemon
-    if even_with_errors or (await CachedManifests(chosen).refresh()).is_current:
+    if (await CachedManifests(chosen).refresh()).is_current:
         return chosen
     reason = "The newest commit has errors: see `qlop plan`."
     return await _first_valid(copy, _LAST_GOOD, reason) or chosen

@@ -67,16 +67,11 @@ def read(
     return asyncio.run(read_all())
 
 
-def read_status(
-    settings: Settings, *, with_snapshots: bool = False, shows_errors: bool = False
-) -> CycleResult:
-    """Return the state of the cluster, with the risks of all guests. It needs no manifests.
-
-    With ``shows_errors``, it has the errors of the newest commit instead of an older commit.
-    """
+def read_status(settings: Settings, *, with_snapshots: bool = False) -> CycleResult:
+    """Return the state of the cluster, with the risks of all guests. It needs no manifests."""
 
     async def read_all() -> CycleResult:
-        tree = await usable_manifests.find(settings, even_with_errors=shows_errors)
+        tree = await usable_manifests.find(settings)
         async with for_commands.read_only(settings, tree) as parts:
             return await status_of(parts, with_snapshots=with_snapshots)
 

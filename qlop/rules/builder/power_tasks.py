@@ -115,12 +115,6 @@ def slow_shutdown(
     return max(ignored, key=lambda task: task.started_at, default=None)
 
 
-def has_ignored_shutdown(facts: PlanFacts, guest: ObservedGuest) -> bool:
-    """Return whether a known shutdown has timed out, even if the guest was started since."""
-    tasks = known(facts, guest)
-    return any(task.verb in SHUTDOWNS and kept_running(task.exit_status) for task in tasks)
-
-
 def outlived_stop(builder: PlanBuilder, guest: ObservedGuest) -> ObservedTask | None:
     """Return the last stop of a guest that runs again without a task for its start.
 

@@ -54,8 +54,8 @@ def _one_command():
     CHOSEN_COMMIT.forget()
 
 
-def taken(settings, **how):
-    return asyncio.run(usable_manifests.find(settings, **how)).commit.id
+def taken(settings):
+    return asyncio.run(usable_manifests.find(settings)).commit.id
 
 
 def test_valid_newest_commit_is_taken_without_a_note(clone, capsys):
@@ -68,11 +68,9 @@ def test_valid_newest_commit_is_taken_without_a_note(clone, capsys):
 
 def test_last_good_commit_replaces_a_typo_that_the_daemon_has_fetched(clone, capsys):
     good = in_force(clone)
-    typo = clone.push(TYPO, "Make a typo")
+    clone.push(TYPO, "Make a typo")
     asyncio.run(mirror_of(settings_of(clone)).fetch())
 
-    assert taken(settings_of(clone), even_with_errors=True) == typo
-    assert capsys.readouterr().err == ""
     assert [taken(settings_of(clone)) for _ in range(2)] == [good, good]
     assert capsys.readouterr().err.count(f"uses commit {good[:10]}, which is ") == 1
 

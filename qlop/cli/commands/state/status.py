@@ -14,6 +14,7 @@ from rich.text import Text
 
 from qlop.cli import arguments, options
 from qlop.cli.client import daemon_client, find_daemon
+from qlop.cli.client.chosen_commit import CHOSEN_COMMIT
 from qlop.cli.client.daemon_client import Daemon, DaemonReply, Refusal
 from qlop.cli.printing import terminal
 from qlop.cli.printing.site_zone import SITE_ZONE
@@ -129,15 +130,14 @@ def _status_now(
     from qlop.prediction.preview import problem_of
 
     result = read_cluster.read_status(
-        options.settings_of(config, overrides),
-        with_snapshots=is_whole or as_json,
-        shows_errors=True,
+        options.settings_of(config, overrides), with_snapshots=is_whole or as_json
     )
     if any(health.condition is Condition.UNKNOWN for health in result.status.healths):
         terminal.show_note("this command does not wait for health checks; the daemon runs them")
     view = without_daemon.view_of_cluster(result, config, overrides)
     reply = without_daemon.ask(status_query.briefing, view, since, is_whole=is_whole)
-    return reply, options.ERROR if problem_of(result) else 0
+    has_old_commit = bool(CHOSEN_COMMIT.notes)
+    return reply, options.ERROR if has_old_commit or problem_of(result) else 0
 
 
 def _unmanaged_part(reply: DaemonReply | Refusal) -> DaemonReply | Refusal:
