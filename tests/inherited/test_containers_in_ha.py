@@ -52,7 +52,7 @@ def test_container_that_ignores_its_shutdown_is_stopped_by_force(tmp_path):
 def test_pve_ha_recovers_a_container_whose_node_dies_in_its_move(tmp_path):
     with in_own_ha(tmp_path) as site:
         site.may_fail.add("migrate")
-        survive(site, "{thenStop: false}")
+        survive(site, "{thenStop: true}")
         site.do(f"guest {VMID} slow-shutdown 50")
         site.type(f"qlop drain {HOME} --yes --no-wait")
         site.type(f"qlop approve {CT}", "y")
@@ -64,33 +64,31 @@ def test_pve_ha_recovers_a_container_whose_node_dies_in_its_move(tmp_path):
         assert (site.guest(CT).node == HOME, site.guest(CT).is_running) == (False, True)
 
 
-def test_second_move_of_a_container_that_was_too_slow_for_pve_ha_works(tmp_path):
+@pytest.mark.parametrize(("fault", "questions"), [("slow-shutdown 90", 1), ("acpi deaf", 2)])
+def test_container_that_was_too_slow_for_pve_ha_moves_after_all(tmp_path, fault, questions):
     with in_own_ha(tmp_path) as site:
         site.may_fail.add("migrate")
-        survive(site, "{thenStop: false}")
-        site.do(f"guest {VMID} slow-shutdown 150")
+        survive(site, "{thenStop: true, timeout: 100s}")
+        site.do(f"guest {VMID} {fault}")
         site.type(f"qlop drain {HOME} --yes --no-wait")
         site.type(f"qlop approve {CT}", "y")
-        site.sleep_through(300)
+        site.sleep_through(200)
         assert site.guest(CT).node == HOME
 
-        assert f"`qlop approve {CT}`" in said(site, "qlop status")
-        site.type(f"qlop approve {CT}", "y")
-        site.sleep_through(300)
+        for _ in range(questions):  # The second one is about force.
+            assert f"`qlop approve {CT}`" in said(site, "qlop status")
+            site.type(f"qlop approve {CT}", "y")
+            site.sleep_through(240)
 
         found = site.guest(CT).node == HOME, site.guest(CT).is_running, ha_state(site)
         assert found == (False, True, "started"), said(site, "qlop status")
 
 
-@pytest.mark.parametrize(
-    ("fault", "shutdown"),
-    [("slow-shutdown 90", "{timeout: 4m}"), ("acpi deaf", "{thenStop: true, timeout: 100s}")],
-)
-def test_drain_moves_a_container_that_needs_longer_than_pve_ha_waits(tmp_path, fault, shutdown):
+def test_drain_moves_a_container_that_needs_longer_than_pve_ha_waits(tmp_path):
     with in_own_ha(tmp_path) as site:
         site.may_fail.add("migrate")
-        survive(site, shutdown)
-        site.do(f"guest {VMID} {fault}")
+        survive(site, "{timeout: 4m}")
+        site.do(f"guest {VMID} slow-shutdown 90")
         site.type(f"qlop drain {HOME} --allow-restarts --yes")
         site.sleep_through(60)
 

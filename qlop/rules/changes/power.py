@@ -130,7 +130,7 @@ def ha_error_remedy(guest: ObservedGuest, then: str = "") -> str:
     """
     cause = "Find the cause in the failed tasks of the guest, and correct it."
     disable = f"Then run on a node: `ha-manager set {ha_id(guest)} --state disabled`."
-    start = f"This stops the guest. To start it: `ha-manager set {ha_id(guest)} --state started`."
+    start = f"That stops the guest. Wait a minute, then: `ha-manager set {ha_id(guest)} --state started`."
     return joined([cause, ha_force_remedy(guest), disable, then or start])
 
 

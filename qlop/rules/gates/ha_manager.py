@@ -14,18 +14,16 @@ Afterwards, the resource of the guest in use gets the state that the guest has (
 """
 
 from qlop.model.action.action import EditObject, MigrateGuest, RollbackSnapshot, ShutdownGuest
-from qlop.model.action.action_id import action_id
+from qlop.model.action.action_id import action_id, action_name
 from qlop.model.action.traits import TRAITS, shuts_container_down, shuts_down_without_force
 from qlop.model.action.verb import Verb, verb_of
 from qlop.model.cluster.cluster_object import COMMENT, ObservedObject, mark_text, without_mark
 from qlop.model.guest.guest import MigrationMode, Power
 from qlop.model.guest.impact import Impact
 from qlop.model.observed import ha_objects
-from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import PlannedObject, ProposedAction
 from qlop.model.subject import SubjectKind
 from qlop.model.verdict import Held, Hold
-from qlop.rules.builder import power_tasks
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.config.config_diff import change_of
 from qlop.rules.ownership import ha
@@ -58,7 +56,7 @@ def release_guests(builder: PlanBuilder) -> None:
         if name in builder.object_actions or name in builder.inputs.history.objects_in_flight:
             builder.hold(subject, _waiting("qlop changes the HA resource of the guest first."))
             continue
-        why = _reason_to_release(first) or _reason_to_move_alone(builder, first, guest)
+        why = _reason_to_release(first) or _reason_to_move_alone(builder, first)
         if why and guest.is_ha_managed:
             builder.hold(subject, _release(builder, resources[name], why))
 
@@ -90,17 +88,14 @@ def _reason_to_release(planned: ProposedAction) -> str:
     return ""
 
 
-def _reason_to_move_alone(
-    builder: PlanBuilder, planned: ProposedAction, guest: ObservedGuest
-) -> str:
+def _reason_to_move_alone(builder: PlanBuilder, planned: ProposedAction) -> str:
     """Return why PVE HA would not get a container shut down for its move, empty if it may."""
     action = planned.action
     if not isinstance(action, MigrateGuest) or action.mode is not MigrationMode.RESTART:
         return ""
-    want = builder.inputs.desired.guests.get(action.subject)
-    if want is not None and want.may_stop:
-        return "PVE HA would not stop it by force"
-    is_slow = action.grace_s > _USUAL_GRACE_S or power_tasks.has_ignored_shutdown(builder, guest)
+    failed = map(action_name, builder.inputs.history.failures)
+    has_failed = any(one.subject == action.subject and one.verb is Verb.MIGRATE for one in failed)
+    is_slow = has_failed or action.grace_s > _USUAL_GRACE_S
     return "PVE HA would not wait long enough for its shutdown" if is_slow else ""
 
 

@@ -114,6 +114,9 @@ def _has_steps(builder: PlanBuilder) -> bool:
 
 def _later(builder: PlanBuilder, want: DesiredGuest) -> Held | Converged:
     """Return the verdict for a guest that does not exist yet. Its own verdict says why."""
+    observed = builder.inputs.observed
+    if not all(map(observed.is_online, observed.nodes)):
+        return protect.waiting("qlop can't see the guest. It may be on a node that is offline.")
     wanted = builder.inputs.desired.services[want.service].survive
     asks = wanted is not None and wanted.ha is not None and protect.is_first(builder)
     note = f" qlop then asks for an approval {protect.FIRST}." if asks else ""
