@@ -94,7 +94,9 @@ def _reason_to_move_alone(builder: PlanBuilder, planned: ProposedAction) -> str:
     if not isinstance(action, MigrateGuest) or action.mode is not MigrationMode.RESTART:
         return ""
     failed = map(action_name, builder.inputs.history.failures)
-    has_failed = any(one.subject == action.subject and one.verb is Verb.MIGRATE for one in failed)
+    has_failed = any(
+        (name.subject, name.verb) == (action.subject, Verb.MIGRATE) for name in failed
+    )
     is_slow = has_failed or action.grace_s > _USUAL_GRACE_S
     return "PVE HA would not wait long enough for its shutdown" if is_slow else ""
 
