@@ -11,6 +11,7 @@ from qlop.model.ids import GuestName
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.plan.plan import Precondition
 from qlop.model.verdict import Hold
+from qlop.rules.changes.power import ha_error_remedy
 from tests import builders as b
 from tests.cycle.planner import planning
 
@@ -253,3 +254,17 @@ def test_hibernated_guest_is_not_changed(want: DesiredGuest, hold: Hold | None) 
     plan = planning.plan_one(want, guest_with(Power.SUSPENDED, lock="suspended"))
 
     assert planning.answer(plan) == hold
+
+
+@pytest.mark.parametrize(
+    ("kind", "power", "is_offered"),
+    [
+        (GuestKind.CONTAINER, Power.RUNNING, True),
+        (GuestKind.CONTAINER, Power.STOPPED, False),
+        (GuestKind.VM, Power.RUNNING, False),
+    ],
+)
+def test_only_a_running_container_in_the_ha_state_error_is_to_be_killed(kind, power, is_offered):
+    remedy = ha_error_remedy(b.guest(kind=kind, power=power))
+
+    assert ("lxc-stop" in remedy) is is_offered
