@@ -23,6 +23,22 @@ IN_SHORT = (
     "e2e/test_adopted_by_the_daemon.py", "inherited/test_adoption.py", "inherited/test_undo.py",
 )  # fmt: skip
 """The short part has these beside the unit tests. They need no program except git."""
+LONG = (
+    "adapters/pve/test_traps.py::test_every_missing_guard_fails_a_test",
+    "faults/test_reads.py::test_laws_hold_for_every_fault_of_a_read",
+    "laws/availability/test_care.py::test_no_sequence_of_edits_and_failures_delays_care",
+    "laws/bugs/test_bugs.py::test_drawn_bug_keeps_the_law",
+    "laws/bugs/test_hangs.py::test_drawn_hang_keeps_the_law",
+    "laws/convergence/test_closed_loop.py::test_daemon_killed_after_any_record",
+    "laws/convergence/test_edits.py::test_any_sequence_of_edits",
+    "laws/convergence/test_import_round_trip.py::test_imported_guests_are_adopted",
+    "laws/data_safety/test_cancelled.py::test_revert_after_each_record",
+    "laws/interruptions/test_leader_only.py::test_guests_are_created_although",
+    "monitoring/test_gaps.py::test_each_alert_outlasts_gaps",
+    "watch/protections/test_calm.py::test_calm_days_send_nothing",
+    "watch/protections/test_update_versions.py::test_versions_are_compared_as_dpkg_does",
+)
+"""One test of these laws can take more than ten seconds. Only ``--all`` has them."""
 ALWAYS = (
     "architecture/",
     "upgrades/",
@@ -35,12 +51,13 @@ ALWAYS = (
     "laws/outcomes/test_outcomes.py::test_each_key_of_a_service_has_a_case",
     "laws/blindness/test_commands.py::test_each_recovery_command_is_tried",
 )
-"""The gate has all tests in these places."""
-SAMPLED, ONE_IN = ("faults/", "laws/"), 8
+"""The gate has all other tests in these places."""
+SAMPLED, ONE_IN = ("faults/", "laws/", "inherited/examples/test_alone"), 8
 """The gate has a sample of the tests in these places. The seed selects it."""
-RARE, ONE_IN_RARE = ("laws/outcomes/", "laws/bugs/"), 32
-"""These places have so many cases that their sample is smaller."""
-REAL_BUT_SAMPLED = ("laws/incidents/", "laws/bugs/")
+RARE = ("laws/outcomes/", "laws/bugs/", "laws/dead_node/", "laws/incidents/", "laws/recovery/")
+ONE_IN_RARE = 32
+"""These laws take so long that their sample is smaller."""
+REAL_BUT_SAMPLED = ("laws/incidents/", "laws/bugs/", "inherited/examples/test_alone")
 """These run a real daemon, but in virtual time."""
 COSTLY = (
     "accept/", "contract/", "dates/", "forge/", "guides/", "laws/", "moving_in/", "packaging/",
@@ -98,6 +115,8 @@ def _is_in_rest(item: pytest.Item) -> bool:
 
 def _is_in_gate(item: pytest.Item) -> bool:
     place, seed = _place(item), int(item.config.option.hypothesis_seed)
+    if place.startswith(LONG):
+        return False
     if place.startswith(ALWAYS):
         return True
     if _is_real(item) and not place.startswith(REAL_BUT_SAMPLED):

@@ -78,7 +78,7 @@ def test_each_path_of_the_coverage_matches_a_file():
 
 def test_each_place_of_the_shards_and_tiers_has_tests():
     places = {*tiers.NOT_UNIT, *tiers.IN_SHORT, *tiers.ALWAYS, *tiers.SAMPLED, *tiers.RARE}
-    places.update(tiers.REAL_BUT_SAMPLED, tiers.COSTLY, table.UNMEASURED)
+    places.update(tiers.LONG, tiers.REAL_BUT_SAMPLED, tiers.COSTLY, table.UNMEASURED)
     for shards in table.SUITES.values():
         places.update(*shards.values())
     files = [path.relative_to(table.TESTS).as_posix() for path in table.TESTS.rglob("test_*.py")]

@@ -19,19 +19,15 @@ UNMEASURED = ("faults/", "laws/")
 """These give no coverage: a line that only a random case reaches has no test of what it must do."""
 
 _IN_GATE_AND_ALL = {
-    "e2e": ("e2e/",),
-    "rules": ("rules/", "remedies/"),
-    "inherited-a-f": tuple(f"inherited/test_{letter}" for letter in "abcdf"),
-    "inherited-k-o": tuple(f"inherited/test_{letter}" for letter in "klno"),
-    "inherited-p-s": tuple(f"inherited/test_{letter}" for letter in "prs"),
-    "inherited-t-z": tuple(f"inherited/test_{letter}" for letter in "tuvw"),
-    "inherited-rest": ("inherited/",),
-    "watching": ("watch/protections/", "watch/oversight/"),
-    "features": ("features/", "watch/"),
     "page": ("page/", "monitoring/", "daemon/web/"),
+    "inherited-a-f": tuple(f"inherited/test_{letter}" for letter in "abcdf"),
+    "inherited-p-s": tuple(f"inherited/test_{letter}" for letter in "prs"),
+    "inherited-k-o": tuple(f"inherited/test_{letter}" for letter in "klno"),
+    "e2e": ("e2e/",),
     "rest": ("",),
-    "released": ("released/",),
-    "examples": ("inherited/examples/",),
+    "rules": ("rules/", "remedies/"),
+    "inherited-rest": ("inherited/",),
+    "features": ("features/", "watch/"),
     "commands": (
         "cli/",
         "cycle/controller/",
@@ -40,6 +36,10 @@ _IN_GATE_AND_ALL = {
         "upkeep/",
         "write_back/",
     ),
+    "inherited-t-z": tuple(f"inherited/test_{letter}" for letter in "tuvw"),
+    "watching": ("watch/protections/", "watch/oversight/"),
+    "released": ("released/",),
+    "examples": ("inherited/examples/",),
 }
 SUITES = {
     SHORT: {
@@ -48,9 +48,8 @@ SUITES = {
         "processes": ("upgrades/", "e2e/", "inherited/"),
     },
     GATE: {
-        "laws": ("laws/", "faults/"),
-        "convergence": ("laws/convergence/",),
         **_IN_GATE_AND_ALL,
+        "laws": ("laws/", "faults/"),
     },
     ALL: {
         "stories": ("scenarios/",),
