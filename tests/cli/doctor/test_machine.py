@@ -1,5 +1,6 @@
 """The repository of the manifests is checked with git, and nothing in it is run."""
 
+import asyncio
 import subprocess
 from pathlib import Path
 
@@ -49,7 +50,7 @@ def test_commands_in_the_repository_are_not_run(tmp_path: Path) -> None:
     assert not (tmp_path / "run").exists()
 
 
-async def test_missing_host_keys_are_reported_for_each_node(tmp_path: Path) -> None:
+def test_missing_host_keys_are_reported_for_each_node(tmp_path: Path) -> None:
     settings = Settings.model_validate(
         {
             "api": {
@@ -61,7 +62,7 @@ async def test_missing_host_keys_are_reported_for_each_node(tmp_path: Path) -> N
         }
     )
 
-    found = await machine.check_ssh(settings)
+    found = asyncio.run(machine.check_ssh(settings))  # Its thread needs real time.
 
     assert [result.outcome for result in found] == [Outcome.WARN, Outcome.WARN]
     assert found[1].message.startswith("SSH to pve2 does not work: the known hosts file")
