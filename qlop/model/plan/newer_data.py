@@ -102,8 +102,9 @@ def protection_from_ha(
     old_nodes = [observed.nodes[node] for node in observed.nodes.keys() & nodes]
     may_return = any(node.maintenance or node.died_in_maintenance for node in old_nodes)
     if observed.node_limits.moves_unasked or (keeps_failback and may_return):
-        # PVE HA would not start an ignored guest.
-        if guest.power is Power.RUNNING and guest.node not in nodes:
+        # PVE HA would not start an ignored guest. It starts this one before people read the advice.
+        is_started = guest.power is Power.RUNNING or guest.ha_state == "started"
+        if is_started and guest.node not in nodes:
             commands.append(command("ha-manager", "set", sid_of(guest), "--state", IGNORED))
     return commands
 
