@@ -6,6 +6,7 @@ import re
 import pytest
 import structlog
 
+from pvesim.accidents import commands
 from pvesim.storage import volumes
 from tests.inherited.site import adopted
 
@@ -186,8 +187,16 @@ def test_approval_does_not_send_a_rollback_to_a_pool_that_may_be_full(tmp_path, 
         break_after_work(site)
         site.wait(600)
         approve = command(site, "qlop approve")
-        site.do(accident)
-        site.type(approve, answer="y\n")
+        give = site.daemon.control.give
+
+        def give_after_accident(_, orders):
+            """A cycle between the two would withdraw the question."""
+            commands.do(site.cluster, accident, site.now().timestamp())
+            return give(orders)
+
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(type(site.daemon.control), "give", give_after_accident)
+            site.type(approve, answer="y\n")
         site.wait(300)
 
         assert state(site) == ("4096", True, 1, 0)
