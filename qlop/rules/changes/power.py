@@ -123,15 +123,18 @@ def ha_force_remedy(guest: ObservedGuest) -> str:
     )
 
 
-def ha_error_remedy(guest: ObservedGuest, then: str = "") -> str:
-    """Return how a person ends the state ``error``. PVE HA accepts only ``disabled`` then.
-
-    ``then`` replaces the last step, which starts the guest again.
-    """
+def ha_error_remedy(guest: ObservedGuest, then: str) -> str:
+    """Return how a person ends the state ``error``. PVE HA accepts only ``disabled`` then."""
     cause = "Find the cause in the failed tasks of the guest, and correct it."
     disable = f"Then run on a node: `ha-manager set {ha_id(guest)} --state disabled`."
-    start = f"That stops the guest. Wait a minute, then: `ha-manager set {ha_id(guest)} --state started`."
-    return joined([cause, ha_force_remedy(guest), disable, then or start])
+    return joined([cause, ha_force_remedy(guest), disable, then])
+
+
+def ha_error_remedy_with_start(builder: PlanBuilder, guest: ObservedGuest) -> str:
+    """Return that remedy for a guest which qlop would not start afterwards."""
+    start = f"Wait a minute, and run `ha-manager set {ha_id(guest)} --state started`."
+    then = joined(["That stops the guest.", builder.start_remedy(guest, start)])
+    return ha_error_remedy(guest, then)
 
 
 def ha_problem(observed: Observed) -> tuple[str, str] | None:

@@ -265,6 +265,6 @@ def test_hibernated_guest_is_not_changed(want: DesiredGuest, hold: Hold | None) 
     ],
 )
 def test_only_a_running_container_in_the_ha_state_error_is_to_be_killed(kind, power, is_offered):
-    remedy = ha_error_remedy(b.guest(kind=kind, power=power))
+    remedy = ha_error_remedy(b.guest(kind=kind, power=power), "")
 
     assert ("lxc-stop" in remedy) is is_offered

@@ -49,7 +49,7 @@ def recoveries(
         crowded = [one[move] for one in overloads if move in one]
         problems = (
             *_of_services(move.guest, nodes, observed),
-            *_of_cluster(move.guest, nodes, observed),
+            *_of_cluster(builder, move.guest, nodes),
             *_of_guest(move.guest, observed),
             *certain,
             *_of_memory(start_bytes(move), nodes, needed, free),
@@ -115,8 +115,9 @@ def _of_services(
 
 
 def _of_cluster(
-    guest: ObservedGuest, nodes: Sequence[NodeName], observed: Observed
+    builder: PlanBuilder, guest: ObservedGuest, nodes: Sequence[NodeName]
 ) -> Iterator[tuple[str, str]]:
+    observed = builder.inputs.observed
     is_judged = isinstance(observed.votes, Known) or not all(
         map(observed.is_online, observed.nodes)
     )
@@ -128,7 +129,7 @@ def _of_cluster(
             "Check the nodes, and the rules under Datacenter > HA.",
         )
     if guest.ha_state == "error":
-        yield "Its state in PVE HA is error.", power.ha_error_remedy(guest)
+        yield "Its state in PVE HA is error.", power.ha_error_remedy_with_start(builder, guest)
     elif guest.ha_state in _NOT_RECOVERED:
         yield (
             f"Its state in PVE HA is {guest.ha_state}.",

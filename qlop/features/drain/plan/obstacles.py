@@ -159,7 +159,7 @@ def _state_hold(builder: PlanBuilder, move: Move) -> Held | None:
     if guest.ha_state in {"error", "freeze"}:
         return availability.stuck_hold(builder, guest) or blocked(
             f"PVE HA does not move a guest in the state {guest.ha_state}.",
-            power.ha_error_remedy(guest)
+            power.ha_error_remedy_with_start(builder, guest)
             if guest.ha_state == "error"
             else "Find the cause with `ha-manager status`.",
         )
