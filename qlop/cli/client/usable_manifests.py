@@ -1,6 +1,6 @@
 """Choose the commit for a command that gives orders or reads the cluster.
 
-The git server may be the guest to restore, and a typo in the newest commit must stop no restore.
+A restore must work while the git server is down, and after a typo in the newest commit.
 """
 
 import os

@@ -68,7 +68,7 @@ class BackupLog:
     def storage_by(self, node: NodeName, defaults: DefaultsByPlace) -> str:
         """Return the one storage that has got the backups, empty if none is known.
 
-        A task that names none has written to a folder, or to the default server of its node.
+        A task without ``--storage`` has written to a folder, or to its node's default backup server.
         """
         if self.storage:
             return self.storage
