@@ -134,6 +134,10 @@ HOLDS: Final[Mapping[Hold, Row]] = {
         Awaits.TURN, Strict.PASSES, Care.GOES_ON, Others.SEEN,
         {Waiter.COMMAND, Waiter.PREDICTION, Waiter.ROUTE},
     ),
+    Hold.TURN: Row(
+        Awaits.TURN, Strict.PASSES, Care.GOES_ON, Others.SEEN,
+        {Waiter.COMMAND, Waiter.PROGRESS, Waiter.PREDICTION, Waiter.ROUTE},
+    ),
     Hold.DEPENDENCY: Row(
         Awaits.TURN, Strict.PASSES, Care.GOES_ON, Others.SEEN,
         {Waiter.COMMAND, Waiter.PREDICTION, Waiter.ROUTE, Waiter.TEMPLATE},

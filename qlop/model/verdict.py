@@ -67,6 +67,8 @@ class Hold(Enum):
     DATA_LOSS = "data-loss"
     UNSUPPORTED_CHANGE = "unsupported-change"
     BUDGET = "budget"
+    TURN = "turn"
+    """The interruption is allowed, and waits until the guest before it is back."""
     ROLLOUT = "rollout"
     ROLLOUT_STALLED = "rollout-stalled"
     LOAD_BALANCER = "load-balancer"

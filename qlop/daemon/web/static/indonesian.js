@@ -556,6 +556,7 @@ export default {
   "data-loss": "Data dapat hilang",
   "unsupported-change": "Perubahan tidak didukung",
   "budget": "Terlalu banyak guest yang tidak aktif",
+  "turn": "Menunggu giliran",
   "load-balancer": "Ada masalah pada load balancer",
   "rollout": "Menunggu giliran pembaruan",
   "rollout-stalled": "Pembaruan terhenti",
