@@ -113,7 +113,8 @@ class InputBuilder:
         with contained(judgement("the ends of orders", stops_plan=True)):
             ahead = self.cluster_ahead()
             # A wrong clock must not prolong an approval, or shorten a freeze.
-            orders = with_true_ends(orders, history.runs, ahead)
+            is_compared = self.cluster_clock is not None and self.cluster_clock.is_compared
+            orders = with_true_ends(orders, history.runs, ahead if is_compared else None)
             orders = for_present_guests(orders, observed)
         with contained(judgement("the running actions", stops_plan=True)):
             if not is_acting:

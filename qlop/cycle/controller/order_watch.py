@@ -80,13 +80,13 @@ class OrderWatch:
 # Protect orders from a wrong clock: no freeze ends early, and no approval lasts longer.
 
 
-def with_true_ends(orders: Orders, runs: Sequence[Run], ahead: timedelta) -> Orders:
+def with_true_ends(orders: Orders, runs: Sequence[Run], ahead: timedelta | None) -> Orders:
     """Return the orders with corrected ends. If nothing changes, return the same object.
 
-    Freezes, suspensions and undeletions last until qlop has run for their whole duration.
-    Approvals, acknowledgements, emergencies, restarts and silences end when one of three clocks
-    says so: the clock of this machine, the clock of the cluster (``ahead`` of it), or the time that qlop has run.
-    An order without an end stays unchanged.
+    There are three clocks: that of this machine, that of the cluster (``ahead`` of it, None if
+    unknown), and the time that qlop has run. Freezes and suspensions end when the first and one of
+    the others say so. Undeletions last until qlop has run for their whole duration. Approvals,
+    acknowledgements, emergencies, restarts and silences end when any clock says so.
     """
     corrected = [_corrected(order, runs, ahead) for order in orders]
     if all(new is old for new, old in zip(corrected, orders, strict=True)):
@@ -94,7 +94,7 @@ def with_true_ends(orders: Orders, runs: Sequence[Run], ahead: timedelta) -> Ord
     return orders_of(corrected)
 
 
-def _corrected(order: Order, runs: Sequence[Run], ahead: timedelta) -> Order:
+def _corrected(order: Order, runs: Sequence[Run], ahead: timedelta | None) -> Order:
     start = order.at
     if isinstance(order, PlannableOrder) and order.since is not None:
         start = order.since
@@ -105,13 +105,17 @@ def _corrected(order: Order, runs: Sequence[Run], ahead: timedelta) -> Order:
         return order
     until = order.until
     match order:
+        case kind.Freeze() | kind.Suspend() if ahead is not None:
+            by_cluster = max(order.until, order.until - ahead)
+            until = min(protection_end(runs, start, order.until), by_cluster)
         case kind.Freeze() | kind.Suspend() | kind.Undelete():
             until = protection_end(runs, start, order.until)
         case (
             kind.Approve() | kind.Acknowledge() | kind.BreakGlass() | kind.Restart()
             | kind.Rebalance() | kind.RunLoadTest() | kind.Accept() | kind.Silence()
         ):  # fmt: skip
-            until = min(permission_end(runs, start, order.until), order.until - ahead)
+            by_cluster = order.until - (ahead or timedelta())
+            until = min(permission_end(runs, start, order.until), by_cluster)
         case (
             kind.Recreate() | kind.Restore() | kind.UndoRestore() | kind.MakeCopy()
             | kind.DeleteCopy() | kind.BackUp() | kind.Adopt() | kind.Release() | kind.Claim()

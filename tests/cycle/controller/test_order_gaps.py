@@ -41,7 +41,6 @@ from tests.reporting.render.test_status import GOOD, text_of
 HOUR = timedelta(hours=1)
 DAY = timedelta(days=1)
 LAST_DAY = datetime(9999, 12, 31, tzinfo=UTC)
-PROTECTIONS = (kind.Freeze, kind.Suspend, kind.Undelete)
 PERMISSIONS = (
     kind.Approve, kind.Acknowledge, kind.BreakGlass, kind.Restart, kind.Rebalance,
     kind.RunLoadTest, kind.Accept, kind.Silence,
@@ -124,8 +123,10 @@ def test_order_ends_at_the_right_time(template, until, gaps, clock_set_by, ahead
     if until is None or until.year == 9999:
         assert [order.until for order in inputs.orders] == [None]
         assert is_in_force
-    elif isinstance(typed, PROTECTIONS):
+    elif isinstance(typed, kind.Undelete):
         assert is_in_force == (now < until or b.NOW + worked < until)
+    elif isinstance(typed, kind.Freeze | kind.Suspend):
+        assert is_in_force == (now < until or max(now + ahead, b.NOW + worked) < until)
     elif isinstance(typed, PERMISSIONS):
         assert is_in_force == (max(now, now + ahead, b.NOW + worked) < until)
     else:

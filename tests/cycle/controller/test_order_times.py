@@ -2,6 +2,8 @@
 
 from datetime import timedelta
 
+import pytest
+
 from qlop.cycle.controller.order_watch import with_true_ends
 from qlop.model.history.uptime import Heartbeat, Run
 from qlop.model.ids import ActionId, OrderId
@@ -22,7 +24,7 @@ def ran(begin: timedelta, uptime: timedelta) -> Run:
     return Run(first=beat, last=beat)
 
 
-def ends(runs: tuple[Run, ...], ahead: timedelta = timedelta()) -> tuple[timedelta, timedelta]:
+def ends(runs: tuple[Run, ...], ahead: timedelta | None = None) -> tuple[timedelta, timedelta]:
     """Return the durations of the freeze and the approval."""
     found = with_true_ends(ORDERS, runs, ahead)
     return found.freezes[0].until - b.NOW, found.approvals[APPROVAL.action].until - b.NOW
@@ -34,6 +36,19 @@ def test_orders_are_unchanged_with_correct_clocks() -> None:
 
 def test_freeze_does_not_end_when_the_clock_is_set_ahead() -> None:
     assert ends((ran(timedelta(), timedelta()), ran(8 * DAY, HOUR))) == (8 * DAY + HOUR, DAY)
+
+
+@pytest.mark.parametrize(
+    ("ahead", "end"),
+    [
+        pytest.param(timedelta(), 2 * HOUR, id="qlop-was-off"),
+        pytest.param(-8 * DAY + HOUR, 8 * DAY + HOUR, id="its-clock-has-jumped"),
+        pytest.param(-HOUR, 3 * HOUR, id="it-was-off-and-its-clock-is-ahead"),
+        pytest.param(-400 * DAY, 8 * DAY + HOUR, id="the-cluster-is-a-year-behind"),
+    ],
+)
+def test_freeze_ends_when_a_second_clock_confirms_it(ahead: timedelta, end: timedelta) -> None:
+    assert ends((ran(timedelta(), timedelta()), ran(8 * DAY, HOUR)), ahead)[0] == end
 
 
 def test_approval_does_not_last_longer_when_the_clock_is_set_back() -> None:
