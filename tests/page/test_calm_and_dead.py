@@ -9,6 +9,7 @@ from types import SimpleNamespace
 import pytest
 from playwright.sync_api import expect
 
+from qlop.cycle.controller.orders.states import with_states
 from qlop.model.orders.active_orders import Orders
 from qlop.model.verdict import Held, Hold
 from tests.daemon.web.views import Obedient
@@ -163,7 +164,8 @@ def test_spent_orders_and_released_guests_are_no_notices(browser, sites, tmp_pat
             replace(guest, verdict=waits) if guest.name == "booking" else guest
             for guest in days.calm.status.subjects
         )
-        show(page, daemon, days.calm, subjects=subjects)
+        waiting = with_states(replace(days.calm.status, subjects=subjects), days.calm.inputs)
+        show(page, daemon, days.calm, subjects=subjects, order_states=waiting.order_states)
         expect(page.get_by_role("region", name="Other orders")).to_contain_text("approve fuse")
         show(page, daemon, days.dead)
         expect(page.locator(".summary.bad")).to_be_visible()

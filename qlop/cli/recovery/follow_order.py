@@ -18,15 +18,13 @@ from qlop.cli.printing import terminal
 from qlop.cli.printing.progress import step_bar
 from qlop.cli.printing.terminal import CommandError
 from qlop.cycle.command_rules.tally import Result, Tally
-from qlop.model.action.action import BackUpGuest, ProtectBackup
-from qlop.model.action.verb import Verb, verb_of
+from qlop.model.action import expect
+from qlop.model.action.action import ProtectBackup
+from qlop.model.action.verb import Verb
 from qlop.model.archives import backup_job
-from qlop.model.guest.purpose import Purpose, service_of_copy
 from qlop.model.ids import GuestName, ObjectId, OrderId
 from qlop.model.orders.orders import (
     BackUp,
-    DeleteCopy,
-    MakeCopy,
     Order,
     Recreate,
     Restart,
@@ -37,11 +35,12 @@ from qlop.model.orders.orders import (
 from qlop.model.plan.plan import Plan, PlannedAction
 from qlop.model.status.cycle_result import CycleResult
 from qlop.model.status.needs import Need
+from qlop.model.status.order_state import Followed, OrderState, Stage
 from qlop.model.text.line import line
 from qlop.reporting.descriptions.order import order_document
 from qlop.reporting.render import order_progress, site_progress
 from qlop.reporting.render.finding import findings_lines
-from qlop.reporting.render.order_progress import Followed, OrderProgress, Stage, end_word
+from qlop.reporting.render.order_progress import end_word
 from qlop.reporting.render.site_progress import SiteProgress
 
 HELD_S: Final = 3.0
@@ -131,7 +130,7 @@ def follow(
     for number, end in results.ends.items():
         if left_out and end.stage is Stage.DONE:
             more = (text for text in left_out if text not in end.message)
-            results.ends[number] = OrderProgress(Stage.HELD, " ".join([end.message, *more]))
+            results.ends[number] = OrderState(Stage.HELD, " ".join([end.message, *more]))
         elif end.is_off:
             then = "" if has_daemon else " No daemon is running. To continue: `qlop apply`."
             results.ends[number] = replace(
@@ -173,11 +172,11 @@ class _Results:
 
     def __init__(self, orders: Sequence[Followed], tally: Tally, now: Callable[[], float]) -> None:
         self.orders = orders
-        self.ends: dict[OrderId, OrderProgress] = {}
+        self.ends: dict[OrderId, OrderState] = {}
         self._tally = tally
         self._new_steps: dict[str, list[Followed]] = {}
         self._now = now
-        self._last: dict[OrderId, tuple[OrderProgress, float]] = {}
+        self._last: dict[OrderId, tuple[OrderState, float]] = {}
 
     @property
     def open(self) -> list[Followed]:
@@ -193,9 +192,9 @@ class _Results:
             if self.was_off(order):
                 message += " The guest was shut down, and may not have started again."
             remedy = f"{error.remedy} To end the order: `qlop revoke {order.id}`."
-            self.ends[order.id] = OrderProgress(Stage.HELD, message, remedy)
+            self.ends[order.id] = OrderState(Stage.HELD, message, remedy)
 
-    def note(self, order: Followed, found: OrderProgress) -> None:
+    def note(self, order: Followed, found: OrderState) -> None:
         """Show the progress of an order. End the waiting if it has not moved for too long."""
         now = self._now()
         before, since = self._last.get(order.id, (None, now))
@@ -213,7 +212,7 @@ class _Results:
         if found.stage in {Stage.DONE, Stage.FAILED}:
             self.ends[order.id] = found
         elif found.stage in limit and now - since > limit[found.stage]:
-            self.ends[order.id] = OrderProgress(
+            self.ends[order.id] = OrderState(
                 Stage.HELD,
                 found.message or "qlop has not begun. See `qlop status`.",
                 f"{found.remedy} The order stays. To end it: `qlop revoke {order.id}`.".lstrip(),
@@ -229,12 +228,12 @@ class _Results:
             show(self._with_guests(message, orders))
         self._new_steps.clear()
 
-    def shown_ends(self) -> list[OrderProgress]:
+    def shown_ends(self) -> list[OrderState]:
         """Return the ends for a person. Guests with the same end share it."""
         ends = [(self.ends[order.id], order) for order in self.orders]
         if not self._tally.has_several:
             return [end for end, _ in ends]
-        shared: dict[OrderProgress, list[Followed]] = {}
+        shared: dict[OrderState, list[Followed]] = {}
         for end, order in ends:
             shared.setdefault(end, []).append(order)
         shown = []
@@ -261,7 +260,7 @@ class _Results:
 
 
 def _await_daemon(results: _Results, poll: DaemonPoll, show: Callable[[str], None]) -> None:
-    steps = TypeAdapter(list[OrderProgress])
+    steps = TypeAdapter(list[OrderState])
     while results.open:
         poll.pause()
         is_off = any(map(results.was_off, results.open))
@@ -282,14 +281,12 @@ def _has_dumps(order: Followed) -> bool:
     return isinstance(order, Restore) and bool(order.dumps)
 
 
-def _with_dumps(order: Followed, site: SiteProgress) -> OrderProgress:
+def _with_dumps(order: Followed, site: SiteProgress) -> OrderState:
     """Return the progress of a restore and its dumps, as the restore of a site shows it."""
     guest = site.guests.get(GuestName(order.name or ""))
     if guest is None:
-        return OrderProgress(Stage.HELD, "The guest is not in the manifests that are in force.")
-    return OrderProgress(
-        Stage.DONE if guest.is_back else guest.stage, guest.message, need=guest.need
-    )
+        return OrderState(Stage.HELD, "The guest is not in the manifests that are in force.")
+    return OrderState(Stage.DONE if guest.is_back else guest.stage, guest.message, need=guest.need)
 
 
 async def _carry_out(results: _Results, given: OrderOptions, show: Callable[[str], None]) -> None:
@@ -320,7 +317,7 @@ async def _carry_out(results: _Results, given: OrderOptions, show: Callable[[str
 
         def is_over(result: CycleResult) -> bool:
             for order in results.open:
-                found = order_progress.progress(order, result.inputs, result.status, parts.records)
+                found = order_progress.progress(order, result.status)
                 if _has_dumps(order) and result.inputs is not None:
                     dumps = parts.dumps.statuses() if parts.dumps is not None else ()
                     site = site_progress.progress(result.inputs, result.status, dumps)
@@ -364,21 +361,7 @@ def _protects(results: _Results, result: CycleResult) -> bool:
 
 
 def _is_for(planned: PlannedAction, orders: Sequence[Followed]) -> bool:
-    """Return whether an action is part of one of the orders."""
-    for order in orders:
-        action, service = planned.action, order.service
-        if isinstance(order, BackUp):
-            is_part = isinstance(action, BackUpGuest) and action.due == order.id
-        else:
-            if isinstance(order, MakeCopy | DeleteCopy):
-                purpose = order.purpose if isinstance(order, MakeCopy) else Purpose.TEST_COPY
-                service = service_of_copy(purpose, service)
-            is_part = (planned.service, planned.index) == (service, order.index)
-            protects = isinstance(action, ProtectBackup) and isinstance(order, Restore)
-            is_part = is_part and (protects or verb_of(action) not in order_progress.ROUTINE)
-        if is_part:
-            return True
-    return False
+    return expect.order_of(planned) in {order.id for order in orders}
 
 
 def _report(results: _Results, *, as_json: bool) -> int:

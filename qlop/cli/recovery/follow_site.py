@@ -21,12 +21,12 @@ from qlop.model.history.records import History
 from qlop.model.ids import GuestName
 from qlop.model.orders.orders import Head
 from qlop.model.plan.plan import Plan
+from qlop.model.status.order_state import Stage
 from qlop.recovery.site_restore import duration, site_orders
 from qlop.recovery.site_restore.shown_work import ShownWork
 from qlop.recovery.site_restore.site_plan import SitePlan
 from qlop.recovery.site_restore.unprotected import Unprotected, unprotected
 from qlop.reporting.render import site_progress, site_restore
-from qlop.reporting.render.order_progress import Stage
 from qlop.reporting.render.site_progress import EndWatch, GuestProgress, SiteProgress
 
 POLL_S: Final = 1.0

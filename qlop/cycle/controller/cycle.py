@@ -27,6 +27,7 @@ from qlop.cycle.controller.journal_check import (
 )
 from qlop.cycle.controller.manifests.active import ActiveManifests, ManifestSource
 from qlop.cycle.controller.order_watch import OrderWatch
+from qlop.cycle.controller.orders.states import with_orders
 from qlop.cycle.controller.status import status_events
 from qlop.cycle.controller.waiting_writes import WaitingWrites
 from qlop.cycle.planner import planner
@@ -168,6 +169,7 @@ class CycleRunner:
 
         self._record(executor, active, inputs, plan, report, earlier=earlier, edits=edits)
         report = replace(report, open_commits=tuple(self.history().incomplete_commits.values()))
+        plan = with_orders(plan, inputs, report)
         progress.begin_changes()
         result = await self._act(executor, inputs, plan, report, finished_before)
         # Actions may have begun, so the cycle has succeeded.

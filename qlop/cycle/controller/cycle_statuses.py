@@ -9,6 +9,7 @@ from qlop.cycle.controller.cycle_watcher import CycleWatcher
 from qlop.cycle.controller.features import CycleFeatures
 from qlop.cycle.controller.input_builder import InputBuilder
 from qlop.cycle.controller.manifests.active import ActiveManifests
+from qlop.cycle.controller.orders import states
 from qlop.cycle.controller.status import cycle_warnings, status, working
 from qlop.cycle.controller.status.cycle_status import StatusBuilder
 from qlop.model.bugs import Hides, contained, judgement
@@ -166,7 +167,7 @@ class CycleStatuses:
             unseen = self._unseen.overdue(inputs, report.subjects, report.seen.interrupted)
             if unseen:
                 report = replace(report, unseen=unseen)
-        return self._with_waits(report)
+        return self._with_states(report, inputs)
 
     def of_watcher(self, inputs: PlanInput, watcher: CycleWatcher, daemon: DaemonState) -> Status:
         """Return the status of a qlop that only watches."""
@@ -189,7 +190,7 @@ class CycleStatuses:
             lacks_orders=report.lacks_orders or not (daemon.has_orders or daemon.orders_error),
         )
         report = self._proven(report, inputs, daemon)
-        return self._with_waits(daemon.features.with_risks(report, inputs))
+        return self._with_states(daemon.features.with_risks(report, inputs), inputs)
 
     def _proven(self, report: Status, inputs: PlanInput, daemon: DaemonState) -> Status:
         with contained(judgement("the age of qlop's data", Hides.OUTAGES, stops_plan=True)):
@@ -197,7 +198,9 @@ class CycleStatuses:
             return unknown_where_unproven(replace(report, facts=facts), inputs.now)
         return report
 
-    def _with_waits(self, report: Status) -> Status:
+    def _with_states(self, report: Status, inputs: PlanInput) -> Status:
+        with contained(judgement("the states of orders")):
+            report = states.with_states(report, inputs)
         with contained(judgement("how long things wait")):
             return replace(report, waits=self._waits.waits(report))
         return report

@@ -8,6 +8,7 @@ from qlop.adapters.journal import order_json
 from qlop.daemon.web import bug_query
 from qlop.daemon.web.bodies import orders_answer
 from qlop.model.status.guest_record import GuestRecords
+from qlop.model.status.order_state import Followed, OrderState
 from qlop.model.status.silences import includes, includes_node
 from qlop.model.status.view import View
 from qlop.model.text import line
@@ -15,7 +16,6 @@ from qlop.model.text.json_value import Plain, json_value
 from qlop.model.text.route import Answer, NoAnswerError
 from qlop.ports import PortError
 from qlop.reporting.render import order_progress
-from qlop.reporting.render.order_progress import Followed, OrderProgress
 
 
 def in_force(view: View) -> Answer:
@@ -54,7 +54,7 @@ def progress(view: View, wanted: str) -> Answer:
     return json_value(steps), [line.line(step.message) for step in steps]
 
 
-def progress_of(view: View, wanted: Sequence[str]) -> list[OrderProgress]:
+def progress_of(view: View, wanted: Sequence[str]) -> list[OrderState]:
     """Return how far each of these orders is.
 
     Raises:
@@ -75,7 +75,7 @@ def progress_of(view: View, wanted: Sequence[str]) -> list[OrderProgress]:
     for order in map(active.get, wanted):
         step = order_progress.REVOKED
         if isinstance(order, Followed):
-            step = order_progress.progress(order, view.inputs, view.status, view.records)
+            step = order_progress.progress(order, view.status)
         steps.append(replace(step, message=text(step.message), remedy=text(step.remedy)))
     return steps
 

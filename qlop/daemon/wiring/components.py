@@ -17,11 +17,11 @@ from qlop.adapters.state.store import StateStore
 from qlop.cycle.controller import ended_acceptance
 from qlop.cycle.controller.cycle import CycleResult, CycleRunner
 from qlop.cycle.controller.loop import Loop, Triggers
+from qlop.cycle.controller.orders import states
 from qlop.cycle.observer.cluster.crash_watch import CrashWatch
 from qlop.cycle.observer.health.confined import ConfinedProber
 from qlop.cycle.observer.health.monitor import HealthMonitor
 from qlop.cycle.observer.observer import Observer
-from qlop.features.backups.plan.timed import finished
 from qlop.model.bugs import Hides, contained, judgement
 from qlop.model.desired.state import Desired
 from qlop.model.features.dumps import DumpWork
@@ -152,9 +152,10 @@ class Components:
         reasons |= ordered_guests.ended(runner.order_watch.known, inputs.observed)
         if result.plan is not None:
             reasons |= result.plan.ended_orders
+            reasons |= states.ended_early(result.status)
             with contextlib.suppress(PortError):  # The next cycle tries again.
                 over = long_over.ids(self.book.unfinished(), inputs.history.runs, inputs.now)
-                over.update(finished.snapshots(inputs, result.plan))
+                over |= states.ended_snapshots(result.status, inputs)
                 if over:
                     self.book.finish(over)
         ends: list[Order] = [

@@ -91,7 +91,9 @@ MORE_MOVES = Key("more-moves", str)
 OWNER = Key("owner", str)
 """``OURS`` if the action adopts a guest, ``UNMANAGED`` if it removes the owner mark."""
 ORDER = Key("order", OrderId)
-"""The order that the action carries out."""
+"""The order that the action carries out, and uses up."""
+FOR_ORDER = Key("for-order", OrderId)
+"""The order that needs the action as one of its steps. Releases up to 2.0.0 have not stored it."""
 TAKEN_FOR = Key("taken-for", OrderId)
 """The order that the description of a timed snapshot must name, if it is to be deleted."""
 SILENT = Key("silent", str)
@@ -134,3 +136,8 @@ TAKEN_AT = Key[datetime]("taken-at", datetime.fromisoformat, datetime.isoformat)
 """When the ``BACKUP`` of a copy was made, or the ``SNAPSHOT`` of a rollback or a deletion."""
 STEP = Key("measured-step", str)
 """Which step of a measured recovery an action on a copy is."""
+
+
+def order_of(action: Expecting) -> OrderId | None:
+    """Return the order that an action is for, None if it names none."""
+    return ORDER.get(action) or FOR_ORDER.get(action)

@@ -73,6 +73,11 @@ class TestResult(Enum):
     NOT_VERIFIED = "not-verified"
     """The test could not be completed, or a check that only reports did not pass."""
 
+    @property
+    def is_passed(self) -> bool:
+        """Return whether the backup is known to work."""
+        return self is TestResult.PASSED
+
 
 @value_class
 class CopyProof:

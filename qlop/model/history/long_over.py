@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 from datetime import datetime, timedelta
-from typing import Final
+from typing import Final, assert_never
 
 from qlop.model.action.action_id import action_name
 from qlop.model.action.verb import Verb
@@ -11,12 +11,11 @@ from qlop.model.ids import OrderId
 from qlop.model.orders import orders as kind
 from qlop.model.orders.orders import Order
 from qlop.model.orders.renames import with_new_names
+from qlop.model.orders.timed_snapshot import KeepSnapshot
 
 KEPT_AFTER_END: Final = timedelta(days=8)
 """The status still uses a silence or a failed order for a week."""
 
-_Passing = kind.Suspend | kind.Freeze | kind.BreakGlass | kind.Silence | kind.Restart | kind.BackUp
-"""No rule reads these orders after their end, and they end no other order for good."""
 _LASTING_APPROVALS: Final = frozenset({Verb.REPLACE, Verb.EDIT})
 """A replacement that has begun and the mode of backups depend on an approval that has ended."""
 
@@ -42,9 +41,26 @@ def ids(records: Sequence[Order], runs: Sequence[Run], now: datetime) -> set[Ord
 
 
 def _passes(order: Order) -> bool:
-    if isinstance(order, kind.Approve):
-        return action_name(order.action).verb not in _LASTING_APPROVALS
-    return isinstance(order, _Passing)
+    """Return whether no rule reads an order after its end, and it ends no other order for good."""
+    match order:
+        case kind.Approve():
+            return action_name(order.action).verb not in _LASTING_APPROVALS
+        case (
+            kind.Suspend() | kind.Freeze() | kind.BreakGlass() | kind.Silence() | kind.Restart()
+            | kind.BackUp()
+        ):  # fmt: skip
+            return True
+        case (
+            kind.Acknowledge() | kind.Undelete() | kind.Recreate() | kind.Restore() | kind.Adopt()
+            | kind.UndoRestore() | kind.MakeCopy() | kind.DeleteCopy() | kind.RunLoadTest()
+            | kind.Release() | kind.Claim() | kind.NotOurs() | kind.Rename() | kind.RenameCluster()
+            | kind.ConfirmMissing() | kind.Drain() | kind.CancelReturn() | kind.Rebalance()
+            | kind.NodeOff() | kind.Relocate() | kind.ReturnHome() | kind.Accept() | kind.Revoke()
+            | KeepSnapshot()
+        ):  # fmt: skip
+            return False
+        case _ as never:
+            assert_never(never)
 
 
 def _place(order: Order) -> object:

@@ -351,6 +351,16 @@ class Failure:
     has_shut_path: bool = False
     revision: str = field(default="", compare=False)
     """The fingerprint of the service at the first of these failures."""
+    order: OrderId | None = field(default=None, compare=False, repr=False)
+    """The order of the last of them."""
+
+
+@value_class
+class OrderAttempt:
+    """An action that was sent, and its result."""
+
+    began_at: datetime
+    finished: Finished
 
 
 @value_class
@@ -420,6 +430,10 @@ class History:
     """The last case of healing of each guest."""
     restarted: frozenset[OrderId] = frozenset()
     """Orders to restart a guest that were carried out."""
+    order_attempts: Mapping[OrderId, OrderAttempt] = field(
+        default_factory=dict, compare=False, repr=False
+    )
+    """The actions that have carried them out."""
     bad: Mapping[ServiceName, tuple[TrialJudged, ...]] = field(default_factory=dict)
     """Bad revisions of each service, the newest last."""
     lost: frozenset[ReplicaId] = frozenset()

@@ -15,6 +15,8 @@ from qlop.model.value_class import value_class
 TAKE_WITHIN = timedelta(minutes=2)
 """A later snapshot could contain half of the update."""
 
+FAILURE_SHOWN = timedelta(hours=1)
+
 OLD = timedelta(days=30)
 """When a snapshot without an end is old. It keeps all data that was overwritten since then."""
 

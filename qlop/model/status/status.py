@@ -30,7 +30,16 @@ from qlop.model.history.commits import CommitActive
 from qlop.model.history.deed import Deed
 from qlop.model.history.incident import Incident
 from qlop.model.history.records import Inflight, ObjectIntended
-from qlop.model.ids import CycleId, GuestName, NodeName, ObjectId, Revision, ServiceName, VmId
+from qlop.model.ids import (
+    CycleId,
+    GuestName,
+    NodeName,
+    ObjectId,
+    OrderId,
+    Revision,
+    ServiceName,
+    VmId,
+)
 from qlop.model.messages.finding import Finding
 from qlop.model.observed.state import ObservedGuest, ObservedSnapshot
 from qlop.model.observed.unmanaged import Unmanaged
@@ -41,7 +50,7 @@ from qlop.model.plan.keeping import Keeping
 from qlop.model.plan.plan import Planned, TrippedFuse
 from qlop.model.plan.start_advice import StartAdvice
 from qlop.model.status.event import Event, EventKind
-from qlop.model.status.failed_order import FailedOrder
+from qlop.model.status.order_state import FailedOrder, OrderState
 from qlop.model.status.problem import Problem
 from qlop.model.times.windows import Opening
 from qlop.model.value_class import value_class
@@ -250,6 +259,9 @@ class Status:
     orders: tuple[Order, ...] = ()
     planned_orders: tuple[Order, ...] = ()
     """The suspensions and silences that have not begun."""
+    order_states: Mapping[OrderId, OrderState] = field(
+        default_factory=dict, compare=False, repr=False
+    )
     failed_orders: tuple[FailedOrder, ...] = field(default=(), repr=False)
     silences: tuple[Silence, ...] = ()
     """Those that are planned or in force, and those that have ended lately."""

@@ -167,7 +167,7 @@ JSON_KEYS = {
     "ObservedSnapshot": "name taken_at ours with_memory stage",
     "OfferedDump": "name at doubt",
     "Opening": "name since until",
-    "OrderProgress": "stage message remedy need is_off",
+    "OrderState": "stage message remedy need is_off",
     "Origin": "file line column",
     "OtherGuest": "vmid kind node mark hardware_id power",
     "Outage": "subject cause message detail remedy node since",

@@ -13,11 +13,11 @@ from qlop.model.guest.source_file import CD_NAME
 from qlop.model.ids import StorageId
 from qlop.model.plan.plan import Plan, Planned, PlannedAction
 from qlop.model.plan.site_restore import Way
+from qlop.model.status.order_state import ROUTINE
 from qlop.model.status.status import Status
 from qlop.model.subject import SubjectKind
 from qlop.model.verdict import Converged
 from qlop.recovery.site_restore.site_plan import SitePlan
-from qlop.reporting.render.order_progress import ROUTINE
 from qlop.rules.existence import known_sources
 from qlop.rules.ownership import built_templates
 

@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from typing import assert_never
 
-from qlop.model.messages.remedy import Remedy, has_warning
+from qlop.model.messages.remedy import Remedy, command, has_warning
 from qlop.model.orders.endless import written_end
 from qlop.model.orders.orders import Approve, BreakGlass, Freeze, ScopeKind, Silence, Suspend
 from qlop.model.orders.silence import command_to_end, given_with, suspended_scope
@@ -42,15 +42,26 @@ def failures(status: Status) -> Problems:
     """Yield the orders whose job is not done, and that qlop does not try again."""
     for failed in status.failed_orders:
         order = failed.order
-        title = f'The order "{what_text(order)}" by {order.by} has failed.'
+        title = f'The order "{what_text(order)}" by {order.by} has failed'
+        why = f"{failed.why} qlop does not try again."
+        remedy = Remedy("Give it again, or end it: ", command_to_end([order.id]), ".")
+        if failed.approval:  # The status shows the request in the same item.
+            approve = command("qlop", "approve", failed.approval)
+            remedy = Remedy(
+                "To allow the request: ",
+                approve,
+                ". Or end the order: ",
+                command_to_end([order.id]),
+                ".",
+            )
         yield Problem(
             key=FAILED + order.id,
             code="order-failed",
             subjects=(failed.guest,),
-            title=title,
-            message=f"{title} {failed.why} qlop does not try again.",
-            below_title=f"{failed.why} qlop does not try again.",
-            remedy=Remedy("Give it again, or end it: ", command_to_end([order.id]), "."),
+            title=f"{title}.",
+            message=f"{title} at {utc_text(failed.at)}. {why}",
+            below_title=f"It failed at {utc_text(failed.at)}. {why}",
+            remedy=remedy,
             proof=Proof.CLUSTER,
             order=order.id,
         )

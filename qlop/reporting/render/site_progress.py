@@ -15,18 +15,13 @@ from qlop.model.ids import GuestName
 from qlop.model.orders.orders import Restore
 from qlop.model.plan.plan import PlanInput
 from qlop.model.plan.relocation import relocation_of
+from qlop.model.status.guest_back import not_back
 from qlop.model.status.needs import Need, need_of
+from qlop.model.status.order_state import FAILURES_MAX, OPTIONAL, ROUTINE, Stage
 from qlop.model.status.status import ObjectStatus, Status, SubjectStatus
 from qlop.model.subject import IN_GUEST_KINDS, parse_subject
 from qlop.model.value_class import value_class
 from qlop.model.verdict import Act, Hold, held_in
-from qlop.reporting.render.order_progress import (
-    FAILURES_MAX,
-    OPTIONAL,
-    ROUTINE,
-    Stage,
-    not_back,
-)
 
 PATIENCE: Final = timedelta(minutes=3)
 """How long a guest may wait for something that often ends by itself, while nothing happens."""

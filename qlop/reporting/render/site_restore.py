@@ -12,12 +12,13 @@ from qlop.model.messages.labels import NO_LABELS, Labels
 from qlop.model.messages.shared_cause import shared_causes
 from qlop.model.plan.site_restore import Comeback, Way
 from qlop.model.status.needs import Need, need_of
+from qlop.model.status.order_state import Stage
 from qlop.model.text.duration import age_text
 from qlop.model.text.line import Line, Span, Tone, line, table
 from qlop.model.times.local_time import utc_text
 from qlop.model.units import rounded_size
 from qlop.model.verdict import Hold
-from qlop.reporting.render.order_progress import Stage, end_word
+from qlop.reporting.render.order_progress import end_word
 from qlop.reporting.render.site_progress import GuestProgress, SiteProgress
 
 _WAYS: Final = {

@@ -7,6 +7,7 @@ and goes on: with the swap, the move, or the start. So no rule needs a way out o
 from dataclasses import replace
 from datetime import timedelta
 
+from qlop.model.action import expect
 from qlop.model.action.action_id import action_name, approval_key
 from qlop.model.action.traits import TRAITS, kept_running
 from qlop.model.action.verb import Verb
@@ -16,7 +17,7 @@ from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import Failure
 from qlop.model.history.trial import TrialRole
-from qlop.model.ids import ActionId, GuestName
+from qlop.model.ids import ActionId, GuestName, OrderId
 from qlop.model.messages.remedy import joined
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders.orders import approval_id
@@ -72,7 +73,10 @@ def offer(builder: PlanBuilder) -> None:
 
 def offer_after_restarts(builder: PlanBuilder) -> None:
     """Do the same for guests that have ignored the restart of a person or of healing."""
+    orders = {order.id for order in builder.inputs.orders.restarts.values()}
     for failed, failure in sorted(builder.inputs.history.failures.items()):
+        if failure.order is not None and failure.order not in orders:
+            continue  # Its order was revoked or replaced, so nobody wants this restart any more.
         action = action_name(failed)
         want = builder.inputs.desired.guests.get(GuestName(action.subject))
         is_recent = builder.inputs.now < failure.at + _AFTER_RESTART
@@ -97,7 +101,7 @@ def _offer_after_restart(builder: PlanBuilder, want: DesiredGuest, failure: Fail
         return  # Somebody has stopped or reset the guest since then.
     builder.replan_at(failure.at + _AFTER_RESTART)
     why = f"The guest did not shut down for its restart: {failure.message.rstrip('.')}."
-    stop = _ask(builder, want.name, guest, why, "Or restart it yourself.")
+    stop = _ask(builder, want.name, guest, why, "Or restart it yourself.", order=failure.order)
     if stop.held is None:
         builder.add_care(want, stop.steps)
     elif not stop.held.is_refused:
@@ -143,7 +147,13 @@ def instead_of(builder: PlanBuilder, failed: ActionId, guest: ObservedGuest) -> 
 
 
 def _ask(
-    builder: PlanBuilder, name: GuestName, guest: ObservedGuest, why: str, other_way: str
+    builder: PlanBuilder,
+    name: GuestName,
+    guest: ObservedGuest,
+    why: str,
+    other_way: str,
+    *,
+    order: OrderId | None = None,
 ) -> Proposal:
     if power.is_in_unmanaged_ha(builder, guest):
         # PVE would pass a stop on to HA, whose state qlop does not manage. Nobody would start it.
@@ -156,6 +166,8 @@ def _ask(
             f" lost. When it is off, run `{state} started`.",
         )
     step = _step(builder, name, guest)
+    if order is not None:
+        step = replace(step, expects=expect.FOR_ORDER.of(order))
     (planned,) = in_sequence([step], *builder.replicas[guest.vmid])
     key = approval_id(approval_key(step.action))
     if late := late_order.warning(builder, builder.replicas[guest.vmid]):

@@ -14,7 +14,7 @@ from qlop.adapters.journal import order_json
 from qlop.adapters.journal.json_values import RecordError
 from qlop.cli.order_options import EndOptions, end_of
 from qlop.cycle.controller.order_watch import with_true_ends
-from qlop.cycle.controller.status import status as status_parts
+from qlop.cycle.controller.orders.states import open_orders, with_states
 from qlop.model.action.action_id import approval_key
 from qlop.model.guest.guest import Power
 from qlop.model.history.records import History
@@ -81,7 +81,7 @@ def inputs_with(order, runs, ahead):
 
 
 def check_views(inputs):
-    status = replace(STATUS, at=inputs.now, orders=status_parts.orders(inputs))
+    status = replace(STATUS, at=inputs.now, orders=open_orders(inputs))
     situation = situation_of(status, now=status.at, is_old=False)
     with_end = [order.id for order in status.orders if order.until is not None]
     told = {problem.order for problem in problems_of(status)}
@@ -145,9 +145,10 @@ def test_restart_shows_its_progress_when_the_clocks_differ(ahead, message):
     head = planning.ORDER | {"until": b.NOW + HOUR}
     order = kind.Restart(**head, service=b.WEB, index=1, vmid=b.WEB_VMID)
     guest = worlds.subject("web", b.WEB_VMID, Held(reason=Hold.FROZEN, message="Frozen."))
-    status = replace(STATUS, subjects=(guest,))
+    inputs = inputs_with(order, (), ahead)
+    status = replace(STATUS, subjects=(guest,), orders=open_orders(inputs))
 
-    found = order_progress.progress(order, inputs_with(order, (), ahead), status, lambda *_: ())
+    found = order_progress.progress(order, with_states(status, inputs))
 
     assert found.message.startswith(message)
 

@@ -4,7 +4,7 @@ from datetime import timedelta
 
 import pytest
 
-from qlop.cycle.controller.status.failed_orders import SHOWN_FOR
+from qlop.cycle.controller.orders.following import SHOWN_FOR
 from qlop.model.history import long_over
 from qlop.model.history.uptime import Heartbeat, Run
 from qlop.model.orders import orders as kind

@@ -10,10 +10,10 @@ from pvesim import cluster_spec
 from qlop.model.messages.command_error import CommandError
 from qlop.model.orders.orders import Revoke
 from qlop.model.plan.site_restore import OfferedDump, Way
+from qlop.model.status.order_state import Stage
 from qlop.model.verdict import Hold
 from qlop.recovery.site_restore import refusals, site_orders
 from qlop.recovery.site_restore.site_plan import Wishes
-from qlop.reporting.render.order_progress import Stage
 from tests import virtual_time
 from tests.e2e.served import PREAMBLE, service
 from tests.recovery.site_restore.lost_site import Site

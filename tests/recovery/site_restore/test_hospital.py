@@ -13,10 +13,10 @@ import pytest
 
 from qlop.model.orders.orders import Restore
 from qlop.model.plan.site_restore import Way
+from qlop.model.status.order_state import Stage
 from qlop.model.units import GIB
 from qlop.recovery.site_restore import duration
 from qlop.recovery.site_restore.site_plan import Wishes
-from qlop.reporting.render.order_progress import Stage
 from tests import virtual_time
 from tests.recovery.site_restore.lost_site import Site
 from tests.scenarios import story

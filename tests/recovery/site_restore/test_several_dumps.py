@@ -9,11 +9,11 @@ from qlop.adapters.journal import order_json
 from qlop.features.dumps.plan import choose
 from qlop.model.orders.orders import Restore
 from qlop.model.plan.site_restore import Comeback, OfferedDump, Way
+from qlop.model.status.order_state import Stage
 from qlop.model.text import line
 from qlop.recovery.site_restore import site_orders
 from qlop.recovery.site_restore.site_plan import Wishes
 from qlop.reporting.render import site_progress, site_restore
-from qlop.reporting.render.order_progress import Stage
 from qlop.reporting.render.site_progress import GuestProgress, SiteProgress
 from tests.recovery.site_restore.test_bad_days import on_new_site
 from tests.reporting.render import worlds

@@ -7,12 +7,12 @@ import pytest
 
 from qlop.model.guest.guest import GuestKind
 from qlop.model.plan.site_restore import Comeback, Way
+from qlop.model.status.order_state import Stage
 from qlop.model.verdict import Hold
 from qlop.recovery.site_restore.shown_work import ShownWork
 from qlop.recovery.site_restore.site_plan import Wishes
 from qlop.recovery.site_restore.unprotected import unprotected
 from qlop.reporting.render import site_progress, site_restore
-from qlop.reporting.render.order_progress import Stage
 from qlop.reporting.render.site_progress import GuestProgress, SiteProgress
 from tests import virtual_time
 from tests.e2e.served import PREAMBLE, service

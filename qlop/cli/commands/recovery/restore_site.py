@@ -21,6 +21,7 @@ from qlop.model.ids import NodeName
 from qlop.model.messages.labels import Labels
 from qlop.model.plan.questions import Questions
 from qlop.model.plan.site_restore import Way
+from qlop.model.status.order_state import Stage
 from qlop.model.text.json_value import Plain, json_value
 from qlop.model.text.line import Line, Span, Tone, line, table
 from qlop.model.value_class import value_class
@@ -31,7 +32,6 @@ from qlop.recovery.site_restore.shown_work import ShownWork
 from qlop.recovery.site_restore.site_plan import SitePlan, Wishes
 from qlop.reporting import tty
 from qlop.reporting.render import site_restore
-from qlop.reporting.render.order_progress import Stage
 
 WORD: Final = "off"
 FLAGS: Final = "--yes --old-servers-off"

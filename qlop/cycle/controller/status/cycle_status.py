@@ -4,8 +4,8 @@ from collections.abc import Mapping
 from functools import partial
 
 from qlop.cycle.controller.manifests.active import ActiveManifests
+from qlop.cycle.controller.orders.states import open_orders
 from qlop.cycle.controller.status import cycle_warnings, status, working
-from qlop.cycle.controller.status.failed_orders import FailedOrders
 from qlop.cycle.controller.status.status import with_progress
 from qlop.model.bugs import Hides, contained, judgement
 from qlop.model.guest.health import Health
@@ -30,11 +30,10 @@ class StatusBuilder:
         """The guests of the last plan, without the progress of their actions."""
         self._used: set[OrderId] = set()
         """The orders that the last complete observation has shown to be carried out."""
-        self._failed = FailedOrders()
 
     def _orders(self, inputs: PlanInput) -> tuple[Order, ...]:
         """Return the open orders. One that was carried out stays so while its guest is unknown."""
-        unused = status.orders(inputs)
+        unused = open_orders(inputs)
         if inputs.observed.complete:
             active = in_force(inputs.orders, inputs.now)
             self._used = {order.id for order in active} - {order.id for order in unused}
@@ -91,9 +90,6 @@ class StatusBuilder:
             planned_orders = planned(inputs.orders, inputs.now)
             silences = status.silences(inputs)
             lacks_orders = False
-        failed_orders = before.failed_orders
-        with contained(judgement("the failed orders")):
-            failed_orders = self._failed.find(inputs, orders)
 
         report = partial(
             Status,
@@ -123,7 +119,8 @@ class StatusBuilder:
             usage=observed.usage,
             orders=orders,
             planned_orders=planned_orders,
-            failed_orders=failed_orders,
+            order_states=before.order_states,
+            failed_orders=before.failed_orders,
             silences=silences,
             lacks_orders=lacks_orders,
             by_hand=plan.by_hand,

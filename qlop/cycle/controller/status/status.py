@@ -4,22 +4,19 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta
-from typing import assert_never
 
 from qlop.cycle.controller.manifests.active import ActiveManifests
 from qlop.cycle.observer.health.monitor import HealthMonitor
 from qlop.model.action.verb import Verb
 from qlop.model.addresses import copies
 from qlop.model.addresses.guest_addresses import present_address
-from qlop.model.archives.retention import OF_STORAGE
 from qlop.model.desired.commit import Refused
 from qlop.model.desired.contact_address import static_address
 from qlop.model.desired.state import Desired, DesiredGuest, Exporter
 from qlop.model.evidence import Fact, Facts, patience
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Health
-from qlop.model.guest.owner_mark import OwnerMark
-from qlop.model.guest.purpose import Purpose, purpose_of, service_of_copy
+from qlop.model.guest.purpose import purpose_of
 from qlop.model.history.action_nodes import silent_node
 from qlop.model.history.records import OBSERVATION_TIME_MAX, History
 from qlop.model.ids import CycleId, GuestName, NodeName, ReplicaId, ServiceName, SubjectId, VmId
@@ -27,12 +24,8 @@ from qlop.model.messages.finding import Finding, Severity
 from qlop.model.observed.node import ObservedNode
 from qlop.model.observed.state import Observed, ObservedGuest
 from qlop.model.orders import orders as kind
-from qlop.model.orders.active_orders import in_force
 from qlop.model.orders.endless import written_end
-from qlop.model.orders.orders import Order, Restore, UndoRestore
-from qlop.model.orders.renames import former_names
-from qlop.model.orders.timed_snapshot import KeepSnapshot
-from qlop.model.plan import coming_back, missing_zone, urgent_reset
+from qlop.model.plan import coming_back, missing_zone
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Known
 from qlop.model.status import green_words
@@ -46,8 +39,6 @@ from qlop.model.status.status import (
 )
 from qlop.model.times.windows import Opening, next_opening
 from qlop.model.verdict import KEEPING, Act, Held, SubjectVerdict
-from qlop.rules.adoption import claim
-from qlop.rules.builder.approvals import is_used
 from qlop.rules.changes import pending_changes
 from qlop.rules.ownership.marks import is_pending
 
@@ -97,112 +88,10 @@ def objects(history: History, observed: Observed, plan: Plan) -> tuple[ObjectSta
     return tuple(_without_dead_node(one, observed) for one in found)
 
 
-def orders(inputs: PlanInput) -> tuple[Order, ...]:
-    """Return the active orders. Orders that apply only once are left out after that."""
-    active = in_force(inputs.orders, inputs.now)
-    return tuple(order for order in active if not is_spent(order, inputs))
-
-
 def silences(inputs: PlanInput) -> tuple[kind.Silence, ...]:
     """Return the silences that are in force, or have ended lately."""
     earliest = inputs.now - REMEMBERED_FOR
     return tuple(order for order in inputs.orders.silences if written_end(order.until) > earliest)
-
-
-def _still_answers(order: kind.Approve, inputs: PlanInput) -> bool:
-    """Return whether the retention of a storage applies only because of this approval."""
-    notes = inputs.history.retentions.items()
-    return any(key.startswith(OF_STORAGE) and note.approval == order.action for key, note in notes)
-
-
-def is_spent(order: Order, inputs: PlanInput) -> bool:
-    """Return whether an order that applies only once was used."""
-    history = inputs.history
-    match order:
-        case kind.Approve():
-            return is_used(order, history, inputs.now) and not _still_answers(order, inputs)
-        case kind.Restore(dump=dump) if dump:
-            return False
-        case kind.Restore(replaces=vmid) | kind.UndoRestore(vmid=vmid) if vmid is not None:
-            is_gone = vmid not in inputs.observed.guests and inputs.observed.complete
-            return is_gone or _is_replaced(order, inputs.observed)
-        case kind.MakeCopy(purpose=Purpose.RESTORE_TEST):
-            results = history.restore_tests.get(order.replica, ())
-            return any(result.run == order.id for result in results)
-        case kind.RunLoadTest():
-            records = history.load_tests.get(order.service, ())
-            return any(record.run == order.id and record.is_final for record in records)
-        case kind.DeleteCopy():
-            names = (order.service, *former_names(inputs.orders.renames, order.service))
-            copied = (service_of_copy(Purpose.TEST_COPY, name) for name in names)
-            return not any(_marks(name, order.index, inputs.observed) for name in copied)
-        case kind.Recreate() | kind.Restore():
-            missing = history.vanished.get(order.replica)
-            return missing is None or missing.since != order.missing_since
-        case kind.CancelReturn(node=node, at=at):
-            return not any(
-                home.node == node and home.at <= at for home in history.drains.homes.values()
-            )
-        case kind.Adopt() | kind.Claim() if claim.is_used(order, history):
-            return True
-        case kind.Adopt() | kind.Claim() | kind.Release():
-            return _is_gone(order, inputs.observed) or _has_ordered_owner(order, inputs)
-        case KeepSnapshot():
-            return True  # The status has the snapshot itself, with its end.
-        case kind.Restart() if urgent_reset.why_lapsed(order, inputs):
-            return True
-        case kind.Restart() | kind.BackUp():
-            return order.id in history.restarted
-        case kind.ConfirmMissing():
-            return not history.gap or order.id == history.former_confirmation
-        case (
-            kind.Suspend() | kind.Freeze() | kind.BreakGlass() | kind.Acknowledge() | kind.Drain()
-            | kind.Undelete() | kind.UndoRestore() | kind.MakeCopy() | kind.NotOurs()
-            | kind.Rename() | kind.RenameCluster() | kind.Rebalance() | kind.Revoke()
-            | kind.Accept() | kind.NodeOff() | kind.Relocate() | kind.ReturnHome() | kind.Silence()
-        ):  # fmt: skip
-            return False
-        case _ as never:
-            assert_never(never)
-
-
-def _is_gone(order: kind.Adopt | kind.Claim | kind.Release, observed: Observed) -> bool:
-    """Return whether the guest of an order is known to exist no more."""
-    guest = observed.guests.get(order.vmid)
-    if guest is None:
-        return observed.complete
-    have = guest.config.value if isinstance(guest.config, Known) else None
-    return (
-        isinstance(order, kind.Claim)
-        and have is not None
-        and have.hardware_id != order.hardware_id
-    )
-
-
-def _has_ordered_owner(order: kind.Adopt | kind.Claim | kind.Release, inputs: PlanInput) -> bool:
-    """Return whether the owner mark of a guest is known to be as the order says."""
-    guest = inputs.observed.guests.get(order.vmid)
-    if guest is None or not isinstance(guest.config, Known):
-        return False
-    mark = guest.config.value.mark
-    if mark is None or isinstance(order, kind.Release):
-        return mark is None and isinstance(order, kind.Release)
-    found = (mark.cluster, (mark.service, mark.index), mark.vmid, mark.hardware_id)
-    cluster = inputs.desired.cluster.name
-    return found == (cluster, order.replica, order.vmid, guest.config.value.hardware_id)
-
-
-def _is_replaced(order: Restore | UndoRestore, observed: Observed) -> bool:
-    """Return whether the guest that the order replaces has ended its turn."""
-    marks = _marks(order.service, order.index, observed)
-    return any(turn.generation > order.generation for mark in marks for turn in mark.line)
-
-
-def _marks(service: ServiceName, index: int, observed: Observed) -> list[OwnerMark]:
-    """Return the owner marks of all guests of a replica."""
-    configs = (guest.config for guest in observed.guests.values())
-    marks = (config.value.mark for config in configs if isinstance(config, Known))
-    return [mark for mark in marks if mark and (mark.service, mark.index) == (service, index)]
 
 
 def windows(inputs: PlanInput) -> tuple[Opening, ...]:

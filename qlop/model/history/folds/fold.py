@@ -220,6 +220,7 @@ class HistoryFold:
                 trials=dict(self._trials.trials),
                 healing=dict(self._healing.cases),
                 restarted=frozenset(self._healing.orders),
+                order_attempts=dict(self._healing.orders),
                 bad=dict(self._trials.bad),
                 lost=frozenset(self._trials.lost),
                 update_snapshots=self._trials.update_snapshots(),

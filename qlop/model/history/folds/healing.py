@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from qlop.model.action import expect
 from qlop.model.features.healing import HealingCase, Recovered, StepDue, StepTaken
-from qlop.model.history.records import Finished, Intended, Outcome
+from qlop.model.history.records import Finished, Intended, OrderAttempt, Outcome
 from qlop.model.ids import OrderId, ReplicaId
 
 
@@ -13,7 +13,7 @@ class HealingFold:
 
     def __init__(self) -> None:
         self.cases: dict[ReplicaId, HealingCase] = {}
-        self.orders: set[OrderId] = set()
+        self.orders: dict[OrderId, OrderAttempt] = {}
         """Orders to restart a guest that were carried out."""
 
     def note(self, record: StepDue | Recovered) -> None:
@@ -36,7 +36,7 @@ class HealingFold:
         """Note the end of a step. A step that was not sent is removed."""
         order = expect.ORDER.get(intended)
         if order is not None and finished.outcome is not Outcome.SUPERSEDED:
-            self.orders.add(order)
+            self.orders[order] = OrderAttempt(began_at=intended.at, finished=finished)
         case = self.cases.get(intended.replica)
         if not expect.HEALING.is_in(intended) or case is None or not case.steps:
             return

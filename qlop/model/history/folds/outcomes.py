@@ -32,7 +32,7 @@ class Outcomes:
 
     def end(self, intended: AnyIntended, record: Finished, written_at: datetime) -> None:
         """Count the result of an action. ``written_at`` is its time by the clock of orders."""
-        self._count_unsent(intended.subject, record)
+        self._count_unsent(intended, record)
         if record.outcome is Outcome.SUPERSEDED:
             return  # Nothing was sent, so the number of failures stays the same.
         self.tried[record.action] = written_at
@@ -48,24 +48,27 @@ class Outcomes:
         revision = intended.fingerprint if isinstance(intended, Intended) else ""
         if is_failure:
             self._failing.setdefault(which, set()).add(record.action)
-            self.failures[record.action] = _failure(record, before, revision)
+            self.failures[record.action] = _failure(intended, record, before, revision)
         if record.outcome is Outcome.SUCCEEDED:
             last = self.repetitions.get(record.action)
             is_repeated = last is not None and record.at - last.at <= REPETITION_GAP_MAX
             count = last.count + 1 if is_repeated and last is not None else 1
             self.repetitions[record.action] = Repetition(count=count, at=record.at)
 
-    def _count_unsent(self, subject: SubjectId, record: Finished) -> None:
+    def _count_unsent(self, intended: AnyIntended, record: Finished) -> None:
         """Count each action by itself, so that two of them do not end each other's wait."""
+        subject = intended.subject
         if record.outcome is Outcome.SUPERSEDED and record.error:
-            self.unsent[record.action] = _failure(record, self.unsent.get(record.action))
+            self.unsent[record.action] = _failure(intended, record, self.unsent.get(record.action))
             self._unsent_of.setdefault(subject, set()).add(record.action)
         else:
             for action in self._unsent_of.pop(subject, ()):
                 self.unsent.pop(action, None)
 
 
-def _failure(record: Finished, before: Failure | None, revision: str = "") -> Failure:
+def _failure(
+    intended: AnyIntended, record: Finished, before: Failure | None, revision: str = ""
+) -> Failure:
     return Failure(
         count=before.count + 1 if before is not None else 1,
         at=record.at,
@@ -74,4 +77,5 @@ def _failure(record: Finished, before: Failure | None, revision: str = "") -> Fa
         without_effect=record.without_effect,
         has_shut_path=record.has_shut_path,
         revision=before.revision if before is not None else revision,
+        order=expect.order_of(intended) if isinstance(intended, Intended) else None,
     )

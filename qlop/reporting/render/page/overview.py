@@ -18,6 +18,7 @@ from qlop.model.orders.orders import Accept, Silence
 from qlop.model.orders.silence import given_with
 from qlop.model.status.guest_record import GuestRecord, State
 from qlop.model.status.node_outage import node_subject
+from qlop.model.status.order_state import Stage
 from qlop.model.status.outage import CLUSTER, Cause
 from qlop.model.status.problem import Doubt
 from qlop.model.status.released import asks_to_adopt, released_names
@@ -29,7 +30,6 @@ from qlop.reporting.render.page.approvals import beyond_fuse, order_rows, tonigh
 from qlop.reporting.render.page.guests import Filter, by_urgency, guest_list
 from qlop.reporting.render.page.incidents import Incident, incidents_of
 from qlop.reporting.render.page.parts import DONE_PERIODS, four_parts, notes_beside_outage
-from qlop.reporting.render.page.spent_orders import spent_orders
 from qlop.reporting.render.status.briefing.briefing import Briefing, briefing_of
 from qlop.reporting.render.status.guest_rows import GuestRow
 from qlop.reporting.render.status.situation import (
@@ -161,7 +161,9 @@ def _other_orders(situation: Situation, told: Collection[OrderId | None]) -> Fie
     accepted = (problem.accepted.id for problem in situation.problems if problem.accepted)
     in_force = situation.status.listed_orders
     paired = given_with((order for order in in_force if order.id in told), in_force)
-    left_out = {*told, *accepted, *spent_orders(situation), *(order.id for order in paired)}
+    states = situation.status.order_states if situation.is_current else {}
+    done = (order_id for order_id, state in states.items() if state.stage is Stage.DONE)
+    left_out = {*told, *accepted, *done, *(order.id for order in paired)}
     orders = [order for order in in_force if order.id not in left_out]
     return order_rows(situation, orders)
 

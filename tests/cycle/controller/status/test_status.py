@@ -5,6 +5,7 @@ from datetime import timedelta
 
 import pytest
 
+from qlop.cycle.controller.orders.states import open_orders
 from qlop.cycle.controller.status import status
 from qlop.cycle.planner import planner
 from qlop.model.guest.guest import GuestKind, Power
@@ -80,8 +81,8 @@ def test_order_to_recreate_a_guest_is_active_until_the_guest_exists() -> None:
         missing, history=fold([vanished, GuestsSeen(at=b.NOW, returned=((b.WEB, 1),))])
     )
 
-    assert status.orders(missing) == (order,)
-    assert status.orders(found) == ()
+    assert open_orders(missing) == (order,)
+    assert open_orders(found) == ()
 
 
 @pytest.mark.parametrize(
@@ -110,7 +111,7 @@ def test_order_to_replace_a_guest_by_its_backup_is_shown_until_then(
     newest = b.guest(10005, config=b.config(b.mark(vmid=10005, generation=1, line=line)))
     seen = b.observed(b.guest(power=old), newest)
 
-    assert status.orders(b.plan_input(WANT, seen, orders=[order])) == (order,) * is_shown
+    assert open_orders(b.plan_input(WANT, seen, orders=[order])) == (order,) * is_shown
 
 
 def test_nodes_of_the_cluster_and_the_manifests_are_shown() -> None:
@@ -186,7 +187,7 @@ def test_order_about_the_owner_is_shown_until_the_mark_agrees(config, shown) -> 
     about = {**head, "service": b.WEB, "index": 1, "vmid": guest.vmid}
     orders = (Adopt(**about), Claim(**about, hardware_id=config.hardware_id), Release(**about))
 
-    found = [status.orders(b.plan_input(WANT, b.observed(guest), orders=[one])) for one in orders]
+    found = [open_orders(b.plan_input(WANT, b.observed(guest), orders=[one])) for one in orders]
 
     assert [type(order) for one in found for order in one] == shown
 

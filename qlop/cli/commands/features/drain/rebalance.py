@@ -17,9 +17,10 @@ from qlop.cli.printing.progress import step_bar
 from qlop.features.drain.plan.rebalance import BUSY, NOTHING_TO_MOVE
 from qlop.model.orders.orders import Rebalance
 from qlop.model.status.needs import Need, need_of
+from qlop.model.status.order_state import Stage
 from qlop.model.text.line import line
 from qlop.model.verdict import Hold
-from qlop.reporting.render.order_progress import Stage, end_word
+from qlop.reporting.render.order_progress import end_word
 
 ORDERED_FOR = timedelta(hours=1)
 

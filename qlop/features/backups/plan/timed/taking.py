@@ -1,7 +1,6 @@
 """Take an ordered snapshot: soon or never, and with one attempt."""
 
 from dataclasses import replace
-from datetime import timedelta
 from functools import partial
 
 from qlop.model.action import expect
@@ -14,6 +13,7 @@ from qlop.model.hold_table import STOPS_CARE
 from qlop.model.messages.text import sentence
 from qlop.model.observed.state import ObservedGuest
 from qlop.model.orders.timed_snapshot import (
+    FAILURE_SHOWN,
     TAKE_WITHIN,
     KeepSnapshot,
     SnapshotState,
@@ -30,7 +30,6 @@ from qlop.rules.ownership.marks import config_of
 from qlop.rules.preconditions import availability, suspend
 from qlop.rules.preconditions.idle import idle_guest
 
-FAILURE_SHOWN = timedelta(hours=1)
 _AGAIN = "Then order the snapshot again."
 
 

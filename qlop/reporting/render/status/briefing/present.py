@@ -71,14 +71,21 @@ def _all_entries(situation: Situation, problems: Sequence[Problem]) -> list[Entr
         for subject in status.everything
         for hold in holds_of(subject)
     }
-    offered = {held.second_attempt for held in holds.values()}
+    asking = {
+        failed.order.id: failed.approval for failed in status.failed_orders if failed.approval
+    }
+    offered = {*asking.values(), *(held.second_attempt for held in holds.values())}
     entries = []
     for problem in problems:
         note = _note(problem)
         if problem.request is not None:
             key = approval_id(approval_key(problem.request.action))
             note = replace(note, is_offered=key in offered)
+        elif problem.order in asking:
+            note = replace(note, is_offered=True)
         elif problem.hold and (held := holds.get((problem.subject, problem.hold))):
+            if held.approval in asking.values():
+                continue  # The failed order has its error and its command.
             note = replace(note, waits_for=held.waits_for, is_offered=bool(held.second_attempt))
         entries += about(problem.subjects, note)
     return entries

@@ -6,12 +6,14 @@ from typing import Any
 
 import pytest
 
+from qlop.cycle.controller.orders.states import with_states
 from qlop.model.action import expect
 from qlop.model.action.verb import Verb
 from qlop.model.features.restore_tests import CopyChecked, CopyRun, RestoreTested, TestResult
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import AgentCheck, CheckState, Condition, Health, health_of
 from qlop.model.guest.purpose import Purpose
+from qlop.model.history.folds.fold import fold as history_of
 from qlop.model.history.records import Failure, Finished, History, Inflight, JournalRecord, Outcome
 from qlop.model.ids import ActionId, GuestName, OrderId, ServiceName, VmId
 from qlop.model.observed.state import ObservedSnapshot
@@ -19,9 +21,10 @@ from qlop.model.orders.active_orders import fold
 from qlop.model.orders.orders import BackUp, DeleteCopy, Head, MakeCopy, Restart, Restore
 from qlop.model.orders.timed_snapshot import KeepSnapshot, SnapshotState, TimedSnapshot
 from qlop.model.reading import Known, Unknown
+from qlop.model.status.order_state import Followed, OrderState, Stage
 from qlop.model.status.status import BEFORE_FIRST_CYCLE, SubjectStatus
 from qlop.model.verdict import Act, Converged, Held, Hold
-from qlop.reporting.render.order_progress import Followed, OrderProgress, Stage, end_word, progress
+from qlop.reporting.render.order_progress import end_word, progress
 from tests import builders as b
 from tests.reporting.render.worlds import INTENDED
 
@@ -53,14 +56,17 @@ def found(
     history: History | None = None,
     records: tuple[JournalRecord, ...] = (),
     **status: Any,
-) -> OrderProgress:
+) -> OrderState:
     desired = b.desired(b.desired_guest())
     if guest.health is not None:
         service = replace(desired.services[b.WEB], checks=(AgentCheck(),))
         desired = replace(desired, services={b.WEB: service})
-    source = replace(b.plan_input(desired, b.observed(), history), orders=fold([order]))
+    if history is not None:
+        history = replace(history, order_attempts=history_of(records).order_attempts)
+    observed = b.observed(*status.get("guests", {}).values())
+    source = replace(b.plan_input(desired, observed, history), orders=fold([order]))
     seen = replace(BEFORE_FIRST_CYCLE, subjects=(guest,), **status)
-    return progress(order, source, seen, lambda *_: records)
+    return progress(order, with_states(seen, source))
 
 
 def health(condition: Condition) -> Health:
@@ -108,20 +114,20 @@ def test_restored_guest_must_pass_its_health_checks() -> None:
     assert found(SWAP, sick, unhealthy=frozenset({sick.name})).stage is Stage.FAILED
 
 
-def test_failure_since_the_order_is_its_result() -> None:
-    def after(delay: int) -> OrderProgress:
-        failure = Failure(count=1, at=b.NOW + timedelta(seconds=delay), error="", message="full")
+def test_only_a_failure_that_names_the_order_is_its_result() -> None:
+    def after(order: OrderId | None) -> OrderState:
+        failure = Failure(count=1, at=b.NOW, error="", message="full", order=order)
         history = History(failures={ActionId("web/restore/1"): failure})
         return found(SWAP, replace(GUEST, vmid=VmId(9)), history)
 
-    assert after(1).message == "The restore of web has failed: full"
-    assert after(-1).stage is Stage.UNSURE
+    assert after(SWAP.id).message == "The restore of web has failed: full"
+    assert after(None).stage is Stage.UNSURE
 
 
 def test_order_that_can_not_proceed_says_why() -> None:
-    assert found(BACKUP, stalled="no quorum") == OrderProgress(Stage.UNSURE, "no quorum")
+    assert found(BACKUP, stalled="no quorum") == OrderState(Stage.UNSURE, "no quorum")
     assert found(BACKUP, acting=False).stage is Stage.HELD
-    assert found(replace(BACKUP, index=2)).stage is Stage.HELD
+    assert found(replace(BACKUP, index=2), orders=(BACKUP,)).stage is Stage.HELD
     assert found(replace(BACKUP, until=b.NOW)).stage is Stage.FAILED
     assert found(replace(BACKUP, vmid=VmId(9))).stage is Stage.FAILED
 
@@ -211,7 +217,7 @@ def test_deletion_of_a_copy_is_done_when_its_order_is_used():
 
 
 def failed(verb: str, count: int = 1, *, is_shut_down: bool = False) -> History:
-    failure = Failure(count=count, at=b.NOW, error="", message="refused")
+    failure = Failure(count=count, at=b.NOW, error="", message="refused", order=HEAD["id"])
     tried = {ActionId("web/shutdown/1"): b.NOW} if is_shut_down else {}
     return History(failures={ActionId(f"web/{verb}/1"): failure}, tried=tried)
 

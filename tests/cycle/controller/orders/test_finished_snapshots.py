@@ -5,14 +5,14 @@ from datetime import timedelta
 
 import pytest
 
-from qlop.features.backups.plan.timed import finished
+from qlop.cycle.controller.orders import states
 from qlop.model.history.records import History, KnownGuest, VanishedGuest
 from qlop.model.observed.state import ObservedSnapshot
 from qlop.model.orders.timed_snapshot import KeepSnapshot, SnapshotState, TimedSnapshot
 from qlop.model.reading import Known, Unknown
+from qlop.model.status.status import BEFORE_FIRST_CYCLE
 from tests import builders as b
 from tests.cycle.safety.cases import order
-from tests.reporting.render import worlds
 
 VM = b.guest()
 YESTERDAY = b.NOW - timedelta(days=1)
@@ -37,7 +37,8 @@ def missing(guest):
 
 def finished_in(observed, history=None, given=ORDER, shown=()):
     inputs = b.plan_input(b.desired(), observed, history, orders=[given])
-    return finished.snapshots(inputs, replace(worlds.PLAN, timed_snapshots=shown))
+    status = states.with_states(replace(BEFORE_FIRST_CYCLE, timed_snapshots=shown), inputs)
+    return [*states.ended_snapshots(status, inputs)]
 
 
 @pytest.mark.parametrize(
