@@ -18,7 +18,7 @@ def may_trip(inputs: PlanInput, plan: Plan) -> bool:
     guest that matches its manifest, and no unmanaged one. If all other guests together stay within
     the lowest limit, no fuse can trip.
     """
-    if _has_other_work(plan):
+    if _has_other_work(plan) or any(not turn.ended_at for turn in inputs.history.turns.values()):
         return True
     declared = [guest for name, guest in plan.verdicts.items() if name in inputs.desired.guests]
     matching = {guest.vmid for guest in declared if _matches(guest)}

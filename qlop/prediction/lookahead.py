@@ -127,7 +127,7 @@ def _advance(future: _Prediction, plan: Plan, *, until: datetime) -> bool:
     ]
     if (seen := plan.seen) is not None and future.folding.history().has_seen_guests:
         # Otherwise the predicted writes would look like changes by hand.
-        future.folding.add(GuestsSeen(at=seen.at, watched=seen.watched))
+        future.folding.add(GuestsSeen(at=seen.at, watched=seen.watched, turns=seen.turns))
     for planned in ready:
         future.carry_out(planned)
     for judged in plan.trial_results:

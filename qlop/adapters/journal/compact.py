@@ -1,7 +1,7 @@
 """Choose the journal records that can be deleted without changing the history.
 
 Without them, the records still fold to the same ``History``. Only four things may differ: how
-often old actions were tried, repeated or not sent, old steps of healing and of copies, when an old
+often old actions were tried, repeated or not sent, old turns, old steps of healing and of copies, when an old
 schedule began, and results that matter only to an observation that is still running.
 """
 
@@ -148,6 +148,9 @@ def _outdated_guests_seen(
         newest |= {(f"unused {disk.volume}", disk.vmid): index for disk in record.unused_disks}
         newest |= {(f"volume in {slot}", vmid): index for vmid, slot, _ in record.new_volumes}
         newest |= {(f"booted {guest}", 0): index for guest in record.booted}
+        newest |= {(f"turn of {turn.guest}", 0): index for turn in record.turns}
+        if record.turn_stop is not None:
+            newest["stop of turns", 0] = index
         if record.utc_schedules is not None:
             newest["schedules in UTC", 0] = index
         watched = (*(one.vmid for one in record.watched), *record.unwatched)
@@ -308,6 +311,7 @@ def _without_counts(history: History) -> History:
         attempts={},
         tried={},
         healing={},
+        turns={},
         restarted=frozenset(),
         unsent={},
         repetitions={},

@@ -43,7 +43,7 @@ def judge(result: CycleResult, *, quiet_for: timedelta) -> ApplyState:
     subjects = result.status.everything
     if not result.plan.actions and all(subject.is_ready for subject in subjects):
         return ApplyState.CONVERGED
-    if any(_is_on_trial(subject) for subject in subjects):
+    if any(_is_on_trial(subject) for subject in subjects) or _awaits_turn(result):
         return ApplyState.WORKING  # A trial always ends: the change is kept or undone.
     if may_wait and any(planned.awaits_checks for planned in result.plan.on_guests):
         return ApplyState.WORKING  # The deletion of a snapshot waits for one more check.
@@ -75,7 +75,7 @@ def may_continue(
         for subject in result.status.everything
         if not subject.is_ready and _acted_on(subject.name) not in stopped
     ]
-    if any(_is_on_trial(subject) for subject in waiting):
+    if any(_is_on_trial(subject) for subject in waiting) or _awaits_turn(result):
         return True
     holds = [held for subject in waiting if (held := held_in(subject.verdict)) is not None]
     return quiet_for < TIMEOUT and any(held.reason in TEMPORARY_HOLDS for held in holds)
@@ -105,6 +105,14 @@ def _acted_on(name: str) -> str:
     subject = parse_subject(name)
     is_in_guest = subject is not None and subject.kind in IN_GUEST_KINDS
     return name.split("/")[1] if is_in_guest else name
+
+
+def _awaits_turn(result: CycleResult) -> bool:
+    """Return whether a guest waits for a turn that has begun. Such a turn always ends."""
+    turns = result.inputs.history.turns.values() if result.inputs else ()
+    holds = (held_in(subject.verdict) for subject in result.status.subjects)
+    is_awaited = any(held is not None and held.reason is Hold.TURN for held in holds)
+    return is_awaited and any(turn.ended_at is None for turn in turns)
 
 
 def _is_on_trial(subject: SubjectStatus | ObjectStatus) -> bool:

@@ -45,7 +45,9 @@ CHECKED_AGAIN_MAX = 50
 
 HEALTH_WAIT_MAX = timedelta(seconds=10)
 """How long to wait for the first results of health checks. Most take milliseconds."""
-_NEED_HEALTH = frozenset({Hold.HEALTH_UNKNOWN, Hold.DEPENDENCY, Hold.ROLLOUT, Hold.BUDGET})
+_NEED_HEALTH = frozenset(
+    {Hold.HEALTH_UNKNOWN, Hold.DEPENDENCY, Hold.ROLLOUT, Hold.BUDGET, Hold.TURN}
+)
 
 
 def read(

@@ -1,6 +1,6 @@
 """Make the input of a plan from an observation, and from what only qlop knows."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from functools import partial
@@ -16,7 +16,7 @@ from qlop.model.desired.state import Desired
 from qlop.model.guest.checks_file import ChecksEntry
 from qlop.model.history.observation_lag import as_of_observation
 from qlop.model.history.records import History
-from qlop.model.ids import GuestName, NodeName
+from qlop.model.ids import GuestName, NodeName, VmId
 from qlop.model.messages.finding import Finding
 from qlop.model.observed.listed_checks import unchecked_databases
 from qlop.model.observed.own_machine import OwnMachine
@@ -68,6 +68,7 @@ class BackgroundWork:
     last_addresses: Callable[[Observed], LastAddresses] = _no_addresses
     past_twins: Callable[[], PastTwins] = dict
     replica_starts: Callable[[], ReplicaStarts] = dict
+    silent_agents: Callable[[], Iterable[VmId]] = frozenset
 
 
 @dataclass(slots=True, kw_only=True)
@@ -140,6 +141,7 @@ class InputBuilder:
             last_addresses=self.background.last_addresses(observed),
             past_twins=self.background.past_twins(),
             replica_starts=self.background.replica_starts(),
+            silent_agents=frozenset(self.background.silent_agents()),
         )
         with contained(judgement("the dumps and the secrets", stops_plan=True)):
             return inputs(

@@ -96,6 +96,8 @@ from qlop.rules.gates import (
     rollout,
     start_gate,
     start_order,
+    turn_stop,
+    turns,
 )
 from qlop.rules.new_vmid import announce, left_behind
 from qlop.rules.placement import spread
@@ -143,7 +145,7 @@ def _attempt(builder: PlanBuilder) -> Plan:
         builder.ask(FIRST)  # Keep reading all kinds of objects, as before the first plan.
         return _built(builder)
     proposed = _propose(builder)
-    _gate(builder, proposed)
+    _gate_changes(builder, proposed)
     cared = _care(builder, proposed)
     return _describe(builder, proposed, cared)
 
@@ -201,6 +203,14 @@ def _propose(builder: PlanBuilder) -> _Proposed:
         differing_files=differing_files,
         load_tests=load_tests,
     )
+
+
+def _gate_changes(builder: PlanBuilder, proposed: _Proposed) -> None:
+    """Run the gates on the proposed changes. Only these take turns, and care does not."""
+    builder.phase = Phase.GATE
+    turn_stop.hold_stopped(builder)
+    _gate(builder, proposed)
+    turn_stop.begin(builder, turns.give(builder))
 
 
 def _gate(builder: PlanBuilder, proposed: _Proposed) -> None:
@@ -311,6 +321,7 @@ def _describe(builder: PlanBuilder, proposed: _Proposed, cared: _Cared) -> Plan:
     # If the journal may be an old copy, the actions of this phase also wait for a confirmation.
     old_state.hold_changes(builder)
     old_state.ask(builder)
+    turn_stop.ask(builder)
     # Tell people what still refers to the old VMID of a guest that gets, or has got, a new one.
     announce.add_hints(builder)
     at_old_vmids = left_behind.findings(builder)
@@ -329,6 +340,7 @@ def _describe(builder: PlanBuilder, proposed: _Proposed, cared: _Cared) -> Plan:
     seen = journal_gap.noted(builder, seen)
     seen = sources.noted(builder, seen)
     seen = empty_disks.noted(builder, seen)
+    seen = turns.noted(builder, seen)
     builder.seen = missing_zone.noted(builder.inputs, detection.noted(builder, seen))
     return replace(
         _built(builder),

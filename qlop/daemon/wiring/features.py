@@ -136,6 +136,7 @@ def _oversight(parts: Components) -> Iterator[Task]:
     parts.cycle_runner.features.watches["stops and hangs of guests"] = site.added_to
     parts.cycle_runner.input_builder.background.last_addresses = site.memory.last_addresses
     parts.cycle_runner.input_builder.background.past_twins = site.memory.past_twins
+    parts.cycle_runner.input_builder.background.silent_agents = site.silent_agents
     yield Task("stops and hangs of guests", site.run, hides=Hides.OUTAGES)
     snapshots = SnapshotLists(parts.api, parts.clock)
     parts.additions["the snapshots of people"] = snapshots.added_to

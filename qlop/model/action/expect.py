@@ -128,6 +128,8 @@ PROVING_CHECKS = Key[Sequence[str]]("proving-checks", json.loads, json.dumps)
 """Those of them that the application has answered, and not only its web server."""
 CHECKS_BEFORE = Key[Sequence[str]]("checks-before", json.loads, json.dumps)
 """The checks that only report, and must pass again before a rollout goes on."""
+TURN = Key[bool]("turn", json.loads, json.dumps)
+"""The action is a step of an interruption that has the turn. True: the guest works before it."""
 
 COPY_REASON = Key("run", str)
 """Why a temporary guest was made: an order, a schedule or a build. It has no ``RUN_KIND``."""

@@ -31,6 +31,7 @@ from qlop.model.history.installation import Installation
 from qlop.model.history.instances import LastWrite
 from qlop.model.history.moved_disk import FailedMove, MovedDisk, UnusedDisk
 from qlop.model.history.trial import Changed, Trial, TrialJudged, TrialRole
+from qlop.model.history.turn import Turn, TurnStop
 from qlop.model.history.uptime import Heartbeat, Run
 from qlop.model.ids import (
     ActionId,
@@ -299,6 +300,9 @@ class GuestsSeen:
     no_longer_offline: NodeName | None = None
     utc_schedules: tuple[str, ...] | None = None
     """The new ``History.utc_schedules``, None if they stay as they are."""
+    turns: tuple[Turn, ...] = field(default=(), repr=False)
+    """The turns that have ended, or that only a task in PVE shows."""
+    turn_stop: TurnStop | None = field(default=None, repr=False)
 
 
 CommitRecord = CommitActive | CommitDone
@@ -425,6 +429,9 @@ class History:
     """The revision for which the last replacement of each replica was allowed."""
     changes: Mapping[ReplicaId, Changed] = field(default_factory=dict)
     checks_before: Mapping[ReplicaId, ChecksBefore] = field(default_factory=dict)
+    turns: Mapping[GuestName, Turn] = field(default_factory=dict, repr=False)
+    """The last turn of each guest for an interruption."""
+    turn_stop: TurnStop | None = field(default=None, repr=False)
     trials: Mapping[ReplicaId, Trial] = field(default_factory=dict)
     healing: Mapping[ReplicaId, HealingCase] = field(default_factory=dict)
     """The last case of healing of each guest."""

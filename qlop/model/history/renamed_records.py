@@ -26,6 +26,7 @@ from qlop.model.history.records import (
     TombstoneCleared,
 )
 from qlop.model.history.trial import TrialJudged
+from qlop.model.history.turn import Turn
 from qlop.model.ids import ObjectId
 from qlop.model.observed.last_known import KnownGuest
 from qlop.model.orders.orders import Rename
@@ -74,6 +75,7 @@ def _renamed(record: JournalRecord, rename: Rename) -> JournalRecord:
                 returned=tuple(new_replica(rename, one) for one in record.returned),
                 watched=tuple(_watched(one, rename) for one in record.watched),
                 booted=tuple(new_guest(rename, one) for one in record.booted),
+                turns=tuple(_turn(turn, rename) for turn in record.turns),
                 failover=_failover(record.failover, rename),
             )
         case _:
@@ -105,6 +107,11 @@ def _failover(failover: Failover | None, rename: Rename) -> Failover | None:
     if failover is None or failover.service != rename.old:
         return failover
     return replace(failover, service=rename.new, name=new_guest(rename, failover.name))
+
+
+def _turn(turn: Turn, rename: Rename) -> Turn:
+    service = new_service(rename, turn.service)
+    return replace(turn, service=service, guest=new_guest(rename, turn.guest))
 
 
 def _watched(guest: Watched, rename: Rename) -> Watched:

@@ -103,6 +103,8 @@ class PlanInput:
     past_twins: PastTwins = field(default_factory=dict)
     replica_starts: ReplicaStarts = field(default_factory=dict)
     """Only the daemon notes these three. They speak against the start of a guest."""
+    silent_agents: frozenset[VmId] = frozenset()
+    """The VMs whose guest agent has answered before, and does not now. Only the daemon knows them."""
 
     @property
     def absence(self) -> Absence | None:
@@ -358,6 +360,8 @@ class TrippedFuse:
     """Unreachable guests to which the same may happen later."""
     is_old_state: bool = False
     """The fuse has tripped because qlop went back in time, and not for a number of guests."""
+    not_back: tuple[GuestName, ...] = ()
+    """The guest that did not come back from its turn, if that is the reason."""
 
 
 @value_class

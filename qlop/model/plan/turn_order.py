@@ -30,7 +30,10 @@ def at_once(desired: Desired) -> int:
 
 def probable_time(inputs: PlanInput, name: GuestName) -> timedelta:
     """Return how long the turn of a guest probably takes, until the next one may begin."""
-    return USUAL_TURN
+    last = inputs.history.turns.get(name)
+    if last is None or last.ended_at is None or not last.is_back:
+        return USUAL_TURN
+    return max(last.ended_at - last.began_at, timedelta())
 
 
 def probable_ends(inputs: PlanInput, names: Iterable[GuestName]) -> dict[GuestName, timedelta]:

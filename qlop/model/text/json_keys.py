@@ -208,7 +208,7 @@ JSON_KEYS = {
     "TakeRequest": "dump",
     "Target": "name hardware_id address macs",
     "TriedCommit": "id options disks memory_bytes",
-    "TrippedFuse": "fingerprint message actions services later",
+    "TrippedFuse": "fingerprint message actions services later not_back",
     "Turn": "generation vmid since",
     "Undeclared": "days clients unread",
     "Unknown": "reason",

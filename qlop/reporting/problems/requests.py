@@ -57,15 +57,22 @@ def fuses(status: Status) -> Problems:
     """Yield the fuses that hold the plan."""
     for fuse in status.fuses:
         approve = command("qlop", "approve", fuse.fingerprint)
+        title, advice = (
+            "Changes to many guests wait for an approval.",
+            "Read the plan. If it is right",
+        )
+        if fuse.is_old_state:
+            title = "qlop went back in time, and waits for your confirmation."
+        for guest in fuse.not_back:
+            title = f"Changes have stopped, because {guest} did not come back."
+            advice = "If the change is the cause, revert it. To go on"
         yield Problem(
             key=f"fuse/{fuse.fingerprint}",
             code="fuse",
             proof=Proof.CLUSTER,
-            title="qlop went back in time, and waits for your confirmation."
-            if fuse.is_old_state
-            else "Changes to many guests wait for an approval.",
+            title=title,
             message=f"{fuse.message} {short('; '.join(held_by(fuse)), FUSE_LENGTH_MAX)}".strip(),
-            remedy=Remedy("Read the plan. If it is right, run ", approve, "."),
+            remedy=Remedy(f"{advice}, run ", approve, "."),
             topic=Topic.APPROVALS,
             delay=Delay.SHORT,
             is_request=True,

@@ -284,7 +284,8 @@ def fuse_lines(fuses: Iterable[TrippedFuse]) -> list[Line]:
     """Return each tripped fuse: what it holds, and the command that allows it."""
     lines: list[Line] = []
     for fuse in fuses:
-        text = f"{fuse.message} Nothing is changed until: `qlop approve {fuse.fingerprint}`"
+        rest = "To go on" if fuse.not_back else "Nothing is changed until"
+        text = f"{fuse.message} {rest}: `qlop approve {fuse.fingerprint}`"
         lines.append(line(Span("Fuse: ", Tone.BAD), text))
         lines += [line(f"  {held}") for held in held_by(fuse)]
     return lines

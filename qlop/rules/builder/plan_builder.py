@@ -15,6 +15,7 @@ from qlop.model.guest.source_file import DesiredImage
 from qlop.model.history.by_hand import Watched
 from qlop.model.history.records import GuestsSeen, Notice
 from qlop.model.history.trial import TrialJudged
+from qlop.model.history.turn import Turn, TurnStop
 from qlop.model.ids import (
     ActionId,
     GuestName,
@@ -74,6 +75,11 @@ class PlanBuilder(Decisions):
         """The reminders of the old disks that moves have left behind."""
         self._begin_by_hand()
         self.fuses: list[TrippedFuse] = []
+        self.interrupted: frozenset[GuestName] = frozenset()
+        """The guests whose interruption needs a turn, also those that a gate has held since."""
+        self.turns: list[Turn] = []
+        """The turns that the journal does not have as they are now."""
+        self.turn_stop: TurnStop | None = None
         self.trial_results: list[TrialJudged] = []
         self.journal_notes: list[Notice] = []
         """Records to add to the journal."""

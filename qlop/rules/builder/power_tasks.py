@@ -33,7 +33,7 @@ LIST_LAGS = timedelta(seconds=20)
 SLOW_SHUTDOWN = timedelta(hours=1)
 """How long a guest may go on shutting down after its task has timed out, as Windows does with
 updates (``_do_vm_stop`` in PVE/QemuServer.pm only stops waiting)."""
-_IGNORED_AFTER = timedelta(minutes=5)
+IGNORED_AFTER = timedelta(minutes=5)
 """A guest whose checks pass for so long after that timeout is not shutting down."""
 
 
@@ -137,7 +137,7 @@ def outlived_stop(builder: PlanBuilder, guest: ObservedGuest) -> ObservedTask | 
         return None
     certain_at = max(
         (task.ended_at or task.started_at)
-        + (_IGNORED_AFTER if ignored else LAG)
+        + (IGNORED_AFTER if ignored else LAG)
         - inputs.cluster_ahead,
         inputs.now
         + LAG

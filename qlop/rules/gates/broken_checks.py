@@ -55,7 +55,7 @@ def note_passing(builder: PlanBuilder) -> None:
         if not desired.services[want.service].reported_checks:
             continue
         # After the first step of a change, or with a second commit, the check is already down.
-        labels = _passing(builder, want) | _awaited(builder, want)
+        labels = passing(builder, want) | _awaited(builder, want)
         noted = expect.CHECKS_BEFORE.of(sorted(labels))
         chain = []
         for planned in builder.actions[name]:
@@ -82,7 +82,8 @@ def _awaited(builder: PlanBuilder, want: DesiredGuest) -> frozenset[str]:
     return frozenset()
 
 
-def _passing(builder: PlanBuilder, want: DesiredGuest) -> frozenset[str]:
+def passing(builder: PlanBuilder, want: DesiredGuest) -> frozenset[str]:
+    """Return the checks of a guest that only report, and have not failed."""
     guest = builder.ownership.owned.get(want.replica)
     health = builder.inputs.observed.whole_health(guest.vmid) if guest else None
     if health is None:
@@ -101,6 +102,8 @@ def _may_pass(state: CheckState) -> bool:
 
 def _changes(planned: PlannedAction) -> bool:
     """Return whether an action changes a guest, or is the last one that finds it running."""
-    if isinstance(planned.action, MarkForReplacement | ShutdownGuest):
+    if isinstance(planned.action, MarkForReplacement | ShutdownGuest) or expect.TURN.is_in(
+        planned
+    ):
         return True
     return trial.is_visible(verb_of(planned.action), planned.impact)

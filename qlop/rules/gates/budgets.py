@@ -66,7 +66,7 @@ def hold_over_budget(builder: PlanBuilder) -> None:
     Unhealthy guests that still run are changed one at a time, because the health check may be
     wrong.
     """
-    first_disruptions = builder.first_actions(partial(_disrupts, builder))
+    first_disruptions = builder.first_actions(partial(disrupts, builder))
     if not first_disruptions:
         return
     down = _down(builder)
@@ -79,7 +79,7 @@ def hold_over_budget(builder: PlanBuilder) -> None:
             down.repairing.add(want.service)
             continue
         held = _exceeded_budget(builder, want, node, down)
-        if held is not None and _is_ordered(builder, want):
+        if held is not None and is_ordered(builder, want):
             held = _unless_approved(builder, want, held)
         if held is None:
             down.add(want, node)
@@ -116,7 +116,7 @@ def _unless_approved(builder: PlanBuilder, want: DesiredGuest, held: Held) -> He
 def hold_together(builder: PlanBuilder, wants: Iterable[DesiredGuest]) -> Held | None:
     """Return why these guests can't all be down in addition to the plan, None if they can."""
     down = _down(builder)
-    for subject, planned in builder.first_actions(partial(_disrupts, builder)).items():
+    for subject, planned in builder.first_actions(partial(disrupts, builder)).items():
         if subject in builder.inputs.desired.guests:
             down.add(builder.inputs.desired.guests[subject], planned.action.node)
     for want in wants:
@@ -128,13 +128,13 @@ def hold_together(builder: PlanBuilder, wants: Iterable[DesiredGuest]) -> Held |
     return None
 
 
-def _disrupts(builder: PlanBuilder, planned: PlannedAction) -> bool:
+def disrupts(builder: PlanBuilder, planned: PlannedAction) -> bool:
     """Return whether an action takes its guest down, or begins a replacement that will."""
     if isinstance(planned.action, MarkForReplacement):
         service = builder.inputs.desired.services[planned.service]
         want = builder.wanted.get((planned.service, planned.index))
-        is_ordered = want is not None and want.replica in builder.orders.restores
-        return service.update.order is ReplacementOrder.STOP_FIRST and not is_ordered
+        is_restore = want is not None and want.replica in builder.orders.restores
+        return service.update.order is ReplacementOrder.STOP_FIRST and not is_restore
     return takes_down(planned.action, planned.impact)
 
 
@@ -179,7 +179,7 @@ def _exceeded_budget(
     # A guest that is still starting counts already. An ordered restore does not wait for the
     # health of the guest that it replaces.
     is_counted = (
-        want.name in down.starting or _is_ordered(builder, want) or _stays_unknown(builder, want)
+        want.name in down.starting or is_ordered(builder, want) or _stays_unknown(builder, want)
     )
     itself = {want.name} if is_counted else set()
     in_service = down.services.get(want.service, set()) - itself
@@ -218,7 +218,7 @@ def _stays_unknown(builder: PlanBuilder, want: DesiredGuest) -> bool:
     return inputs.now >= until
 
 
-def _is_ordered(builder: PlanBuilder, want: DesiredGuest) -> bool:
+def is_ordered(builder: PlanBuilder, want: DesiredGuest) -> bool:
     """Return whether a person has ordered to replace or restart this guest, and it is not done."""
     guest = builder.ownership.owned[want.replica]
     restart = builder.orders.restarts.get(want.replica)

@@ -15,6 +15,7 @@ from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
 from qlop.model.history.records import Tombstone
 from qlop.model.ids import ActionId, GuestName, ServiceName, VmId
+from qlop.model.messages.text import first_names
 from qlop.model.orders.orders import ScopeKind
 from qlop.model.plan.plan import PlannedAction, PlannedObject, TrippedFuse
 from qlop.model.plan.relocation import is_agreed_replacement
@@ -46,6 +47,7 @@ _NOT_COUNTED = frozenset(
         Hold.TOMBSTONED,
         Hold.BACKUP_NEEDED,
         Hold.BUDGET,
+        Hold.TURN,
     }
 )
 """Holds of removed guests that do not count for the fuse. Only a person ends these holds, or the
@@ -181,9 +183,12 @@ def _disruption_fuse(
         later |= _changed_later(builder, in_plan | later)
     is_only_care = in_plan <= builder.cared_for.keys() and not _on_objects(builder, losses)
     unseen = 0 if is_only_care else len(later) + len(offline_guests.exposed(builder, in_plan))
+    queued = (
+        _in_turn(builder, actions) - in_plan - later if disrupted and not is_only_care else set()
+    )
     owned = len(builder.ownership.owned)
     fuse = builder.inputs.desired.cluster.policy.fuse
-    exceeded = _exceeded_limit(fuse, disrupted, owned=owned, unseen=unseen)
+    exceeded = _exceeded_limit(fuse, disrupted, owned=owned, unseen=unseen + len(queued))
     if exceeded is None:
         return None
     kinds, allowed = exceeded
@@ -191,6 +196,8 @@ def _disruption_fuse(
     more = ""
     if unseen:
         more = f" Up to {unseen} more are locked, offline or unreadable, and may follow."
+    if queued:
+        more += f" They take turns with {first_names(sorted(queued), 5)}."
     return TrippedFuse(
         fingerprint=fingerprint_of(disruptions),
         message=f"This plan would {' and '.join(parts)} of {owned} guests.{more} The safety limit"
@@ -198,6 +205,33 @@ def _disruption_fuse(
         actions=disruptions,
         later=frozenset(later),
     )
+
+
+def _in_turn(builder: PlanBuilder, actions: Iterable[PlannedAction]) -> set[GuestName]:
+    """Return the guests that take turns with these actions, although they are not in the plan.
+
+    Otherwise single approvals would pass the fuse one by one, or it would trip between two turns.
+    """
+    inputs = builder.inputs
+    turns = inputs.history.turns.values()
+    names = set()
+    for planned in actions:
+        approval = approvals.approval_of(
+            builder.orders, inputs.history, planned.action, inputs.now
+        )
+        if approval is not None and planned.disruption is not None:
+            names |= {turn.guest for turn in turns if turn.was_open_at(approval.at)}
+
+    # A guest that depends on one of these is next. Its replicas follow in a rollout.
+    before = builder.interrupted | {turn.guest for turn in turns if turn.ended_at is None}
+    orders = builder.orders.acknowledged
+    acknowledged = {action_name(action).subject for order in orders for action in order.actions}
+    dependents: dict[ServiceName, GuestName] = {}
+    for name in sorted(builder.interrupted - acknowledged):
+        held = held_in(builder.verdicts[name].verdict)
+        if held and held.reason is Hold.DEPENDENCY and not before.isdisjoint(held.waits_for):
+            dependents.setdefault(inputs.desired.guests[name].service, name)
+    return names | {*dependents.values()}
 
 
 def _disrupted_guests(
@@ -298,9 +332,9 @@ def _changed_later(builder: PlanBuilder, counted: AbstractSet[GuestName]) -> set
 
 
 def _is_next(builder: PlanBuilder, want: DesiredGuest) -> bool:
-    guest, verdict = builder.ownership.owned.get(want.replica), builder.verdicts.get(want.name)
+    verdict = builder.verdicts.get(want.name)
     held = held_in(verdict.verdict) if verdict is not None else None
-    if guest is None or held is None or guest.power is not Power.RUNNING:
+    if held is None:
         return False
     flying = builder.in_flight.get(want.replica)
     if flying is not None and TRAITS[flying.intended.verb].aim is Aim.MANIFEST:
@@ -309,20 +343,24 @@ def _is_next(builder: PlanBuilder, want: DesiredGuest) -> bool:
         held.reason is Hold.BUDGET and is_uncertain(builder, want)
     ):
         return False
+    modes = allowed_modes(builder, want)
+    return bool(modes - {ChangeMode.WINDOW}) or (bool(modes) and builder.window(want.windows)[0])
+
+
+def allowed_modes(builder: PlanBuilder, want: DesiredGuest) -> set[ChangeMode]:
+    """Return the modes of the waiting interruptions of a guest that need no more consent."""
+    guest = builder.ownership.owned.get(want.replica)
+    if guest is None or guest.power is not Power.RUNNING:
+        return set()
     changes = waiting_changes.modes(want, guest).items()
     modes = {mode for change, mode in changes if change.impact >= Impact.REBOOT}
     if want.power is Power.STOPPED:
         modes.add(want.change_policy.of(POWER, Impact.DOWNTIME))
-    approvals = builder.orders.approvals.values()
-    is_allowed = {
-        ChangeMode.DO: True,
-        ChangeMode.WINDOW: ChangeMode.WINDOW in modes and builder.window(want.windows)[0],
-        ChangeMode.ASK: any(
-            action_name(one.action).subject == want.name and not one.is_refusal
-            for one in approvals
-        ),
-    }
-    return any(map(is_allowed.get, modes))
+    allowed = {ChangeMode.DO, ChangeMode.WINDOW}
+    for approval in builder.orders.approvals.values():
+        if action_name(approval.action).subject == want.name and not approval.is_refusal:
+            allowed.add(ChangeMode.ASK)
+    return modes & allowed
 
 
 def _removed_later(builder: PlanBuilder) -> set[GuestName]:

@@ -64,7 +64,7 @@ def consequences(name: str, before: Plan, after: Plan) -> Iterator[str]:
             yield f"change {one.subject}"
 
 
-_LATER = frozenset({Hold.WINDOW, Hold.BUDGET, Hold.ROLLOUT, Hold.DEPENDENCY, Hold.FUSE})
+_LATER = frozenset({Hold.WINDOW, Hold.BUDGET, Hold.TURN, Hold.ROLLOUT, Hold.DEPENDENCY, Hold.FUSE})
 """With these holds, a change needs no approval of its own."""
 
 

@@ -155,7 +155,8 @@ def test_services_do_not_share_a_budget() -> None:
 
     plan = planning.plan_of(wants, b.observed(needs_reboot(1), needs_reboot(2), db))
 
-    assert reboots(plan) == ["db", "web-1"]
+    assert reboots(plan) == ["db"]
+    assert planning.answer(plan, "web-1") is Hold.TURN
 
 
 def plan_for_removed(number: int, prune: Prune, fuse: Fuse, *more: ObservedGuest) -> Plan:

@@ -32,6 +32,7 @@ from qlop.model.history.folds.earlier_values import EarlierValues
 from qlop.model.history.folds.empty_disks import EmptyDiskFold
 from qlop.model.history.folds.healing import HealingFold
 from qlop.model.history.folds.instances import InstanceFold
+from qlop.model.history.folds.interruptions import InterruptionFold
 from qlop.model.history.folds.journal_end import JournalEnd
 from qlop.model.history.folds.objects import ObjectFold
 from qlop.model.history.folds.outcomes import Outcomes
@@ -114,6 +115,7 @@ class HistoryFold:
         self._commits = CommitFold()
         self._boot_keys = BootKeyFold()
         self._instances = InstanceFold()
+        self._interruptions = InterruptionFold()
         self._end = JournalEnd()
         self._stale_cloud_init: set[GuestName] = set()
         self._trials = Trials()
@@ -217,6 +219,8 @@ class HistoryFold:
                 replacements=dict(self._replacements),
                 changes=dict(self._trials.changes),
                 checks_before=dict(self._trials.checks_before),
+                turns=dict(self._interruptions.turns),
+                turn_stop=self._interruptions.stop,
                 trials=dict(self._trials.trials),
                 healing=dict(self._healing.cases),
                 restarted=frozenset(self._healing.orders),
@@ -317,6 +321,7 @@ class HistoryFold:
         self._empty_disks.see(record)
         self._boot_keys.see(record)
         self._instances.see(record)
+        self._interruptions.see(record)
         self._passed_checks.update(record.passed_checks)
         for replica in record.returned:
             self._vanished.pop(replica, None)
@@ -340,6 +345,7 @@ class HistoryFold:
 
     def _intend(self, record: Intended) -> None:
         self._healing.begin(record)
+        self._interruptions.intend(record)
         self._earlier_values.intend(record)
         self._inflight[record.subject] = Inflight(intended=record)
         self._attempts[record.action] = record.attempt
@@ -403,6 +409,7 @@ class HistoryFold:
         self._deeds.end(intended, record)
         self._boot_keys.end(intended, record)
         self._instances.end(intended, record)
+        self._interruptions.end(intended, record)
         self._guest_runs.end(in_flight, record)
         if not self._destroys_predecessor(intended):
             self._trials.end(in_flight, record)

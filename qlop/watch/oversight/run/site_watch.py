@@ -122,6 +122,10 @@ class SiteWatch:
         """Return what qlop has seen of all guests."""
         return self._memory
 
+    def silent_agents(self) -> Mapping[VmId, datetime]:
+        """Return since when each agent is silent that has answered before."""
+        return self._agents.awaited()
+
     def _note(self, inputs: PlanInput, status: Status) -> None:
         observed = inputs.observed
         self._pools.silent_nodes = [node.name for node in status.nodes if node.silent_service]

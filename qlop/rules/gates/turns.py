@@ -1,0 +1,164 @@
+"""Let the interruptions that manifests cause take turns across services.
+
+The turn is given last, among the guests that have passed all other gates and the fuse. The first
+action of a turn records its begin in the journal, and a later plan records its end. Care comes
+after this gate, so starts, healing, restarts and drains wait for no turn.
+"""
+
+from collections.abc import Mapping
+from dataclasses import replace
+from datetime import timedelta
+
+from qlop.model.action import expect
+from qlop.model.action.traits import TRAITS, Aim, nodes_of
+from qlop.model.action.verb import verb_of
+from qlop.model.guest.guest import Power
+from qlop.model.guest.purpose import purpose_of
+from qlop.model.guest.works import Works
+from qlop.model.history.records import GuestsSeen
+from qlop.model.history.turn import Turn
+from qlop.model.ids import GuestName
+from qlop.model.messages.text import first_names
+from qlop.model.plan import turn_order
+from qlop.model.plan.plan import PlannedAction
+from qlop.model.plan.relocation import is_agreed_replacement
+from qlop.model.verdict import Held, Hold
+from qlop.rules.builder import power_tasks
+from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.gates import broken_checks, budgets, turn_end
+from qlop.rules.ownership.marks import mark_of
+from qlop.rules.preconditions.readiness import is_down
+
+_STOPS = power_tasks.SHUTDOWNS | power_tasks.REBOOTS
+_UNRECORDED_FOR = timedelta(minutes=10)
+"""The guest of an older task has had its time to boot."""
+
+
+def give(builder: PlanBuilder) -> dict[Turn, str]:
+    """Hold the interruptions that must wait. Return the turns that have failed now, with the reasons."""
+    inputs = builder.inputs
+    busy: dict[GuestName, Turn] = {}
+    failed: dict[Turn, str] = {}
+    for before in _open_turns(builder):
+        turn, why = turn_end.judged(builder, before)
+        if turn != inputs.history.turns.get(turn.guest):
+            builder.turns.append(turn)
+        if not turn.is_back:
+            busy[turn.guest] = turn
+        if turn.ended_at is not None and not turn.is_back:
+            failed[turn] = why
+            builder.replan_at(inputs.now)
+
+    services = {name: turn.service for name, turn in busy.items()}
+    firsts = interruptions(builder)
+    for name in _in_order(builder, firsts):
+        first, taken = firsts[name], {*services.values()}
+        is_free = len(taken) < turn_order.at_once(inputs.desired) and not failed
+        if is_free or first.service in taken or has_begun(builder, first):
+            services[name] = first.service
+            _record_begin(builder, name)
+        else:
+            builder.hold_from(name, first.id, _waiting(sorted(services)))
+    return failed
+
+
+def interruptions(builder: PlanBuilder) -> dict[GuestName, PlannedAction]:
+    """Return the first interruption of each guest that needs a turn."""
+    return builder.first_actions(lambda planned: _needs_turn(builder, planned))
+
+
+def has_begun(builder: PlanBuilder, planned: PlannedAction) -> bool:
+    """Return whether an interruption is the rest of a replacement, or of a turn."""
+    turn = builder.inputs.history.turns.get(planned.action.subject)
+    if turn is not None and turn.ended_at is None:
+        return True
+    return bool(mark_of(builder.inputs.observed.guests[planned.action.vmid]).next_build)
+
+
+def noted(builder: PlanBuilder, seen: GuestsSeen | None) -> GuestsSeen | None:
+    """Add the turns and the stop, as far as they have changed."""
+    stop = builder.turn_stop if builder.turn_stop != builder.inputs.history.turn_stop else None
+    if not builder.turns and stop is None:
+        return seen
+    seen = seen or GuestsSeen(at=builder.inputs.now)
+    return replace(seen, turns=tuple(builder.turns), turn_stop=stop)
+
+
+def _needs_turn(builder: PlanBuilder, planned: PlannedAction) -> bool:
+    action, replica = planned.action, (planned.service, planned.index)
+    guest, want = builder.ownership.owned.get(replica), builder.wanted.get(replica)
+    if guest is None or guest.vmid != action.vmid or guest.power is not Power.RUNNING:
+        return False
+    if TRAITS[verb_of(action)].aim is not Aim.MANIFEST or not budgets.disrupts(builder, planned):
+        return False
+    if (
+        planned.undoes
+        or purpose_of(planned.service)
+        or is_agreed_replacement(builder.inputs, planned)
+    ):
+        return False
+    place = action.subject, planned.service, nodes_of(action)
+    if any(order.scope.covers(*place) for order in builder.orders.emergencies):
+        return False
+    if want is None:
+        return True
+    # One check that only reports may have failed for months, while users work.
+    health = builder.inputs.observed.whole_health(guest.vmid)
+    fails_all = health is not None and health.failed and not health.passing
+    return not (fails_all or is_down(builder, want) or budgets.is_ordered(builder, want))
+
+
+def _in_order(builder: PlanBuilder, firsts: Mapping[GuestName, PlannedAction]) -> list[GuestName]:
+    """Return the guests in order. A begun replacement or update is first, because it is half done."""
+
+    def is_new(name: GuestName) -> bool:
+        return not (has_begun(builder, firsts[name]) or expect.RUN_KIND.is_in(firsts[name]))
+
+    return sorted(turn_order.in_order(builder.inputs.desired, firsts), key=is_new)
+
+
+def _record_begin(builder: PlanBuilder, name: GuestName) -> None:
+    """Let the journal record the turn with its first step, so that no guest gets between the steps."""
+    want, worked = builder.inputs.desired.guests.get(name), False
+    if want is not None and want.power is Power.RUNNING:
+        works = turn_end.result_of(builder, want, broken_checks.passing(builder, want)).works
+        worked = works not in {Works.NO, Works.UNASKED}
+    chain = []
+    for planned in builder.actions[name]:
+        is_step = planned.prepares or _needs_turn(builder, planned)
+        expects = {**planned.expects, **expect.TURN.of(worked)} if is_step else planned.expects
+        chain.append(replace(planned, expects=expects))
+    builder.annotate(name, chain)
+
+
+def _open_turns(builder: PlanBuilder) -> list[Turn]:
+    """Return the open turns. After a takeover, only a task in PVE may show the last one."""
+    inputs, history = builder.inputs, builder.inputs.history
+    turns = dict(history.turns)
+    since = inputs.cluster_now - _UNRECORDED_FOR
+    since = max(since, history.last_task_at or since)
+    for task in inputs.observed.tasks:
+        if task.user != inputs.caller or task.verb not in _STOPS or task.started_at <= since:
+            continue
+        known = history.last_known.get(task.vmid) if task.vmid else None
+        if known is None or known.replica is None or known.replica in builder.in_flight:
+            continue
+        began_at, last = task.started_at - inputs.cluster_ahead, turns.get(known.name)
+        if last is None or (last.ended_at is not None and last.ended_at < began_at):
+            turns[known.name] = Turn(
+                guest=known.name,
+                service=known.replica[0],
+                vmid=known.vmid,
+                began_at=began_at,
+                acted_at=began_at,
+            )
+    return [turn for _, turn in sorted(turns.items()) if turn.ended_at is None]
+
+
+def _waiting(names: list[GuestName]) -> Held:
+    return Held(
+        reason=Hold.TURN,
+        message=f"Waiting for its turn: qlop first interrupts {first_names(names, 3)}.",
+        remedy="No action needed: the change begins when the guest before it is back.",
+        waits_for=tuple(names),
+    )

@@ -1,0 +1,90 @@
+"""The interruptions of different services take turns, and stop after a guest that is not back."""
+
+import re
+from itertools import pairwise
+
+import pytest
+
+from pvesim.core.state import Task
+from tests.inherited.site import InheritedSite, adopted
+
+pytestmark = [pytest.mark.real, pytest.mark.slow]  # Each runs a daemon in virtual time.
+
+AT_ONCE = "changes: {impact: {reboot: do}}"
+
+
+def reboots(site: InheritedSite, *names: str) -> list[Task]:
+    tasks = (task for name in names for task in site.tasks(name))
+    stops = (task for task in tasks if task.type in {"qmreboot", "vzshutdown"})
+    return sorted(stops, key=lambda task: task.start_at)
+
+
+def commit(site: InheritedSite, names: tuple[str, ...], *texts: str) -> None:
+    for name in names:
+        for text in texts:
+            site.edit(name, text)
+    site.push("Change several guests")
+
+
+def test_reboots_take_turns_also_across_a_restart_of_qlop(tmp_path):
+    names = ("dc1", "dc2", "billing")
+    with adopted(tmp_path, *names) as site:
+        site.do(f"guest {site.guest('billing').vmid} slow-start 100")
+
+        commit(site, names, "cpu: {cores: 3}", AT_ONCE)
+        site.sleep_through(30)
+        site.stop_daemon()
+        site.start_daemon()
+        site.sleep_through(330)
+
+        tasks = reboots(site, *names)
+        assert [task.id for task in tasks] == [
+            str(site.guest(name).vmid) for name in sorted(names)
+        ]
+        assert all(later.start_at >= task.end_at + 60 for task, later in pairwise(tasks))
+        assert site.titles() == []
+
+
+def test_guest_that_is_not_back_stops_the_others_until_one_answer(tmp_path):
+    names = ("erp-app", "intranet", "mail")
+    with adopted(tmp_path, *names, "wiki") as site:
+        site.add("erp-app", "{health: [{tcp: {port: 443}}], update: {progressDeadline: 4m}}")
+        site.sleep_through(30)
+        site.do(f"guest {site.guest('erp-app').vmid} slow-start 9000")
+
+        commit(site, names, "cpu: {cores: 3}", AT_ONCE)
+        site.sleep_through(420)
+
+        assert not reboots(site, "intranet", "mail")
+        (question,) = site.told("did not come back")
+
+        site.add("wiki", "power: stopped")
+        site.type("qlop approve wiki --yes")
+        site.sleep_through(40)
+
+        assert not site.guest("wiki").is_running
+        assert not reboots(site, "intranet", "mail")
+
+        site.type(re.search(r"qlop approve \w+", " ".join(question.split()))[0] + " --yes")
+        site.sleep_through(150)
+
+        assert len(reboots(site, "intranet", "mail")) == 2
+        assert site.view().status.fuses == ()
+
+
+def test_single_approvals_in_a_row_are_counted_by_the_fuse(tmp_path):
+    names = ("dc2", "erp-app", "intranet", "lis")
+    with adopted(tmp_path, *names) as site:
+        commit(site, names, "cpu: {cores: 3}")
+        site.sleep_through(20)
+
+        for name in names[:3]:
+            site.type(f"qlop approve {name} --yes")
+        refusal = site.type("qlop approve lis --yes", fails=True)
+        site.type("qlop approve lis --yes --pass-fuse")
+
+        assert "They take turns with dc2." in " ".join(refusal.split())
+        site.sleep_through(330)
+        tasks = reboots(site, *names)
+        assert len(tasks) == 4
+        assert all(later.start_at >= task.end_at + 60 for task, later in pairwise(tasks))
