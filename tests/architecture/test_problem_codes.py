@@ -26,6 +26,7 @@ NOT_IN_DAEMON = (
 )
 """These judge an input, and their messages have its file and line."""
 COMPUTED = {
+    "features/software/show/round_news.py": ["window", "patching"],
     "model/status/problem.py": [cause.value for cause in Cause],
     "watch/risks/show/in_daemon.py": [
         kind.value for kind in RiskKind if need_of(kind) is not Need.INFO

@@ -108,8 +108,8 @@ This page lists every command with its options. `qlop COMMAND --help` shows the 
 | Exit code | Meaning |
 | --- | --- |
 | 0 | The job is done. With `--no-wait`, the order is saved. `plan` has found nothing to do, and after `apply` all guests match their manifests. |
-| 1 | The command has failed. Or `validate` has found errors, or a check of `doctor` or `load-test` has failed. |
-| 2 | `plan` or `restore --dry-run` has found changes to make, or `handbook --check` has found an outdated file. |
+| 1 | The command has failed. Or `validate` has found errors, or a check of `doctor` or `load-test`, or the commit of `report`, has failed. |
+| 2 | `plan` or `restore --dry-run` has found changes to make, the commit of `report` is scheduled, or `handbook --check` has found an outdated file. |
 | 3 | A part of the work is not done, and the output says why. This code comes from `apply`, `plan --strict`, `report`, `import`, `adopt`, `claim`, `drain`, `maintain`, `revoke NODE`, `prepare`, and the other [commands that wait](#commands-that-wait). |
 | 64 | An option or argument is wrong. |
 | 130 | The command was interrupted. |

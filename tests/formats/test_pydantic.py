@@ -24,6 +24,7 @@ from qlop.model.messages.finding import Finding
 from qlop.model.orders.orders import Order
 from qlop.model.status.fleet_report import ClusterReport
 from qlop.model.status.service_uptime import ServiceUptime
+from qlop.model.status.window_work import WindowWork
 from qlop.moving_in.server_record import ServerRecord
 from qlop.moving_in.vm_plan import VmRecord
 from qlop.reporting.notify.outbox import Outbox
@@ -37,6 +38,7 @@ FILES = {
     "fleet-report": ClusterReport, "maintenance": Progress, "outbox": Outbox, "oversight": Memory,
     "server-copy": ServerRecord, "uptime": ServiceUptime, "vm-copy": VmRecord, "warning": Finding,
     "incident": Incident, "nodes": NodeMemory, "protections": ProtectionReport, "patching": PatchRound,
+    "windows": WindowWork,
 }  # fmt: skip
 
 

@@ -52,6 +52,7 @@ INCIDENTS = Kind(
 UPTIME = Kind("uptime.json", "the uptime of services", Copy.JOINS, has_watcher_file=True)
 COPIES = Kind("copies.json", "the ages of the replicas of guests with `survive`")
 PATCHING = Kind("patching.json", "the last round of patching")
+WINDOWS = Kind("windows.json", "the work of the next windows, and the result of the last one")
 GATEWAYS = Kind("gateways.json", "which events of gateways are in the audit trail")
 CHECKS = Kind(
     CHECKS_FILE,
@@ -78,6 +79,7 @@ ALL = (
     UPTIME,
     COPIES,
     PATCHING,
+    WINDOWS,
     GATEWAYS,
     CHECKS,
     HARDWARE,

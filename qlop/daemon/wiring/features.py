@@ -10,6 +10,7 @@ from functools import partial
 from typing import NamedTuple
 
 from qlop.daemon.wiring.components import Components
+from qlop.daemon.wiring.window_work import WindowFile
 from qlop.features.backups.show import in_daemon as backups
 from qlop.features.balancer.show import in_daemon as balancer
 from qlop.features.drain.show import in_daemon as drain
@@ -128,6 +129,7 @@ def _firewall(parts: Components) -> Iterator[Task]:
 def _software(parts: Components) -> Iterator[Task]:
     if parts.cycle_runner.watching is None:
         parts.additions["the round of patching"] = round_file.RoundFile(parts.state).added_to
+        parts.additions["the work of windows"] = WindowFile(parts.state, parts.records).added_to
     yield from ()
 
 

@@ -1,19 +1,12 @@
 """Connect the comments on pull requests to the cycles."""
 
 import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Collection
 
 from qlop.cycle.controller.cycle import CycleResult
-from qlop.cycle.controller.git.pull_requests import (
-    REPORTED_FOR,
-    PullRequestComments,
-    recent_reports,
-)
+from qlop.cycle.controller.git.pull_requests import PullRequestComments, recent_reports
 from qlop.daemon.wiring.components import Components
 from qlop.model.desired.manifest_files import SourceTree
-from qlop.model.history.selection import (
-    Selection,
-)
 from qlop.model.messages.finding import Severity
 from qlop.model.plan.preview import Preview, Review
 from qlop.model.plan.questions import NONE as NO_QUESTIONS
@@ -49,12 +42,11 @@ def comments_for(
             raise PortError(ErrorKind.TRANSIENT, found.problem)
         return preview_markdown(found)
 
-    async def reports() -> tuple[CommitReport, ...]:
+    async def reports(finished: Collection[str]) -> tuple[CommitReport, ...]:
         if (cycle := last()) is None:
             return ()
         now, status = parts.clock.now(), cycle.status
-        recent = Selection(since=now - REPORTED_FOR)
-        return await asyncio.to_thread(lambda: recent_reports(parts.records(recent), status, now))
+        return await asyncio.to_thread(recent_reports, parts.records, status, now, finished)
 
     return PullRequestComments(
         forge=Forge(git.comments_url, git.comments_token, git.ca_file),

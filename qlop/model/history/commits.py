@@ -1,10 +1,11 @@
 """Record which commit was in force, and when its changes were complete.
 
-A change belongs to its commit until a later one changes the same key of that service. So a commit is
+A change belongs to its commit until a later one changes the same key of that guest. So a commit is
 complete even if another one follows before a maintenance window opens.
 """
 
 from collections import defaultdict
+from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 
@@ -14,6 +15,9 @@ from qlop.model.outcomes.changed_key import GUEST, ChangedKey
 from qlop.model.outcomes.key_outcome import TakesEffect
 from qlop.model.times.lifetime import Lifetime
 from qlop.model.value_class import value_class
+
+_TIMING_KEYS = frozenset({"windows", "changes"})
+"""They only say when other changes are made, so they are complete at once."""
 
 
 @value_class
@@ -54,6 +58,8 @@ class CommitActive:
     """The requests of its guests that would wait without it too. None if that is unknown."""
     finished: tuple[ServiceName, ...] | None = None
     """The services that have been complete while the commit waited for others."""
+    replaces_by_key: bool | None = None
+    """Earlier commits keep their other keys. In older releases, one key replaced a whole service."""
 
     @property
     def awaited(self) -> tuple[ServiceName, ...]:
@@ -85,38 +91,54 @@ class CommitActive:
                 return self
             if record.subjects is None:
                 return replace(self, services=(), unblocked=None, consequences=None)
-            left = (
+            rest = (
                 each for each in self.consequences or () if each.subject not in record.subjects
             )
             finished = (*(self.finished or ()), *(record.services or ()))
-            return replace(self, consequences=tuple(left), finished=finished)
+            return replace(self, consequences=tuple(rest), finished=finished)
+        left = self._without_keys_of(record) if record.replaces_by_key else self
         taken = self._taken_over_by(record)
+        if record.replaces_by_key:
+            kept = _keys_by_service(left)
+            taken = {name for name in taken if kept[name] <= _TIMING_KEYS}
         if not taken:
-            return self
+            return left
         services = tuple(name for name in self.services if name not in taken)
         unblocked = tuple(name for name in self.unblocked or () if name not in taken)
         # The later commit may be a revert, after which the consequences only seem to be finished.
         consequences = self.consequences if services else None
         return replace(
-            self, services=services, unblocked=unblocked or None, consequences=consequences
+            left, services=services, unblocked=unblocked or None, consequences=consequences
         )
+
+    def _without_keys_of(self, later: CommitActive) -> CommitActive:
+        """Return the commit without the unfinished keys that a later one changes again."""
+        changes, unfinished = [], self.unfinished
+        for change in self.changes or ():
+            again: set[GuestName] = set()
+            for other in later.changes or ():
+                if other.key == GUEST or _is_same_value(change.key, other.key):
+                    again.update(other.guests)
+            again = {name for name in again if not unfinished.isdisjoint(owners_of(name))}
+            guests = tuple(name for name in change.guests if name not in again)
+            changes.append(replace(change, guests=guests))
+        return replace(self, changes=tuple(changes))
+
+    def keys_replaced_since(self, whole: CommitActive) -> Iterator[tuple[GuestName, str]]:
+        """Yield each guest and key of ``whole`` that is lost, although its service is not."""
+        for before, now in zip(whole.changes or (), self.changes or (), strict=True):
+            for guest in sorted({*before.guests} - {*now.guests}):
+                if before.key not in _TIMING_KEYS and {*self.services} & {*owners_of(guest)}:
+                    yield guest, before.key
 
     def _taken_over_by(self, later: CommitActive) -> set[ServiceName]:
         """Return the services in which a later commit may have changed one of the same keys."""
         shared = {*later.services}.intersection(self.awaited)
         if later.earlier is None:
             return shared
-        own = self._keys_by_service()
-        new = later._keys_by_service()
+        own = _keys_by_service(self)
+        new = _keys_by_service(later)
         return {name for name in shared if _overlap(own[name], new[name])}
-
-    def _keys_by_service(self) -> defaultdict[str, set[str]]:
-        keys = defaultdict[str, set[str]](set)
-        for change in self.changes or ():
-            for guest in change.guests:
-                for name in owners_of(guest):
-                    keys[name].add(change.key)
-        return keys
 
     def until(self, edit: Edit) -> CommitActive:
         """Return the part of a push that ends with one of its commits."""
@@ -171,12 +193,25 @@ def owners_of(guest: str) -> tuple[str, ...]:
     return (guest, service) if number.isdecimal() else (guest,)
 
 
+def _keys_by_service(active: CommitActive) -> defaultdict[str, set[str]]:
+    keys = defaultdict[str, set[str]](set)
+    for change in active.changes or ():
+        for guest in change.guests:
+            for name in owners_of(guest):
+                keys[name].add(change.key)
+    return keys
+
+
 def _overlap(first: set[str], second: set[str]) -> bool:
     """Return whether two changes of a service may share a value. An empty set is unknown."""
     if not first or not second or GUEST in first | second:
         return True
-    pairs = (sorted((f"{key}.", f"{other}.")) for key in first for other in second)
-    return any(inner.startswith(outer) for outer, inner in pairs)
+    return any(_is_same_value(key, other) for key in first for other in second)
+
+
+def _is_same_value(key: str, other: str) -> bool:
+    outer, inner = sorted((f"{key}.", f"{other}."))
+    return inner.startswith(outer)
 
 
 @dataclass(slots=True)

@@ -1,7 +1,9 @@
 """Describe what qlop has done, for people who were away."""
 
+from dataclasses import field
 from datetime import datetime
 
+from qlop.model.history.commits import CommitActive
 from qlop.model.value_class import value_class
 
 
@@ -29,3 +31,5 @@ class Deed:
     is_boot: bool = False
     awaits_start: bool = False
     """The guest is new, and qlop has not started it."""
+    commits: tuple[CommitActive, ...] = field(default=(), compare=False, repr=False)
+    """The commits that it may come from."""

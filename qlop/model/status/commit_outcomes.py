@@ -44,8 +44,8 @@ def _waiting(status: Status) -> Waiting:
     return Waiting.of(verdicts, status.awaiting_approval)
 
 
-def asking_for_others(active: CommitActive, status: Status) -> set[GuestName]:
-    """Return the guests that work, and only wait for answers or windows of other changes."""
+def own_questions(active: CommitActive, status: Status) -> set[str]:
+    """Return the guests in which a change of this commit waits for a person."""
     waiting = _waiting(status)
     outcomes = outcomes_of(active.changes or (), waiting)
     own = {key.guest for key in outcomes if key.outcome is TakesEffect.WAITS_FOR_PERSON}
@@ -54,6 +54,13 @@ def asking_for_others(active: CommitActive, status: Status) -> set[GuestName]:
             is_from_pve = request.is_by_hand or request == waiting.own_reboots.get(guest)
             if not is_from_pve and approval_key(request.action) not in (active.earlier or ()):
                 own.add(guest)
+    return own
+
+
+def asking_for_others(active: CommitActive, status: Status) -> set[GuestName]:
+    """Return the guests that work, and only wait for answers or windows of other changes."""
+    own = own_questions(active, status)
+    asking = {request.action.subject for request in status.awaiting_approval}
     names = set()
     for subject in status.subjects:
         held = subject.verdict
@@ -61,7 +68,7 @@ def asking_for_others(active: CommitActive, status: Status) -> set[GuestName]:
             continue
         is_earlier = window_wait(subject.name) in (active.earlier or ())
         awaits_window = held.reason is Hold.WINDOW and is_earlier
-        if awaits_window or (held.repeats_request and subject.name in waiting.requests):
+        if awaits_window or (held.repeats_request and subject.name in asking):
             names.add(subject.name)
     return names
 

@@ -52,6 +52,7 @@ from qlop.model.plan.start_advice import StartAdvice
 from qlop.model.status.event import Event, EventKind
 from qlop.model.status.order_state import FailedOrder, OrderState
 from qlop.model.status.problem import Problem
+from qlop.model.status.window_work import WindowResult
 from qlop.model.times.windows import Opening
 from qlop.model.value_class import value_class
 from qlop.model.verdict import Converged, Hold, Verdict, held_in
@@ -315,6 +316,7 @@ class Status:
     rebalanced: GuestName | None = None
     """The guest that moves to balance the nodes."""
     patching: PatchRound | None = field(default=None, repr=False)
+    last_window: WindowResult | None = field(default=None, repr=False)
     gateways: tuple[GatewayStatus, ...] = ()
     dumps: tuple[DumpStatus, ...] = ()
     backups: tuple[BackupStatus, ...] = ()

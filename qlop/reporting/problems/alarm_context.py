@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 
+from qlop.model.history.commits import CommitActive
 from qlop.model.messages.text import sentence
 from qlop.model.observed.task_words import task_text
 from qlop.model.orders.base import last_to_end
@@ -11,6 +12,7 @@ from qlop.model.orders.silence import suspended_scope
 from qlop.model.status.guest_record import GuestRecord
 from qlop.model.status.status import Status
 from qlop.model.times.local_time import utc_text
+from qlop.reporting.descriptions.commit import commit_text, undo_text
 
 _Event = tuple[datetime, str]
 RECENT = timedelta(days=30)
@@ -69,7 +71,30 @@ def last_work(status: Status, guest: GuestRecord, before: datetime) -> str:
     if events:
         at_time, what = max(events)
         sentences.append(sentence(f"Last change, at {utc_text(at_time)}: {what}"))
+        sentences += _suspects(status, guest, at_time)
     return " ".join(sentences)
+
+
+def _suspects(status: Status, guest: GuestRecord, at: datetime) -> Iterator[str]:
+    """Yield the commits behind the change at this time, and how to undo a single one."""
+    behind: dict[str, CommitActive] = {}
+    pending: list[CommitActive] = []
+    for deed in status.deeds or ():
+        if deed.subject != guest.name:
+            continue
+        if deed.at == at:
+            commits = (*(pending if deed.is_boot else ()), *deed.commits)
+            behind |= {active.commit.id: active for active in commits}
+        if deed.is_boot:
+            pending = []
+        elif deed.needs_reboot:
+            pending += deed.commits
+    for active in behind.values():
+        own = active.commits_of(guest.declared.service) if guest.declared else []
+        for commit in own or [active.commit]:
+            yield sentence(f"Suspect: {commit_text(commit)}")
+        if len(behind) == 1 and (undo := undo_text(active, active.commit, status)):
+            yield sentence(undo)
 
 
 def _events(status: Status, guest: GuestRecord) -> Iterator[_Event]:

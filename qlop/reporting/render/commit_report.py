@@ -1,32 +1,34 @@
 """Report what a commit has changed: the downtime, the results, and what is not complete."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
 
-from qlop.model.action import expect
 from qlop.model.action.traits import TRAITS, Boot
 from qlop.model.action.verb import Verb
 from qlop.model.addresses.own_addresses import GuestAddress
-from qlop.model.desired.commit import SHORT_ID_LENGTH, Commit
+from qlop.model.desired.commit import Commit
 from qlop.model.guest.impact import Impact
+from qlop.model.history import action_commits
 from qlop.model.history.commits import CommitActive, CommitDone, Edit
 from qlop.model.history.downtime import interruptions
 from qlop.model.history.folds.boot_keys import boots_after
 from qlop.model.history.records import CommitRecord, Intended, JournalRecord, Outcome
-from qlop.model.ids import ActionId, GuestName, NodeName, ServiceName
+from qlop.model.ids import ActionId, GuestName, NodeName
 from qlop.model.messages.shared_cause import SharedCause, shared_causes
 from qlop.model.messages.text import names_text
 from qlop.model.outcomes.key_outcome import KeyOutcome, TakesEffect
-from qlop.model.status import consequences
+from qlop.model.status import commit_result, consequences
 from qlop.model.status.agent_wait import AgentWait, after_start
 from qlop.model.status.commit_outcomes import (
     asking_for_others,
     outcomes_since,
+    own_questions,
     unbooted,
     ungrown,
     unwritten,
 )
+from qlop.model.status.commit_result import Result
 from qlop.model.status.guest_record import GuestRecord, GuestRecords
 from qlop.model.status.needs import Need, need_of
 from qlop.model.status.status import ObjectStatus, Status, SubjectStatus
@@ -39,8 +41,8 @@ from qlop.model.text.markdown import table as markdown_table
 from qlop.model.times.local_time import utc_text, with_local_times
 from qlop.model.value_class import value_class
 from qlop.model.verdict import Held, held_in
+from qlop.reporting.descriptions.commit import commit_text, undo_text
 from qlop.reporting.render import history
-from qlop.reporting.render.commit import commit_text
 from qlop.reporting.render.guest_addresses import current_text
 from qlop.reporting.render.history import Attempt
 from qlop.reporting.render.outcomes import (
@@ -66,8 +68,6 @@ _SILENCE = {
 
 _CREATING = frozenset({Verb.CREATE, Verb.CLONE, Verb.RESTORE})
 _RESTARTING = frozenset({Verb.REBOOT, Verb.RESTART})
-_NOT_CAUSED = (expect.HEALING, expect.ORDER)
-"""Actions with one of these have another reason than the manifests."""
 
 
 @value_class
@@ -109,8 +109,8 @@ class CommitReport:
     attempts: tuple[Attempt, ...]
     zone: str = "UTC"
     """The time zone of the site."""
-    follows: str = ""
-    """The id of the commit that was in force before, empty if it is unknown."""
+    undo: str = ""
+    """How to undo the commit, empty if that is unknown."""
     outcomes: tuple[KeyOutcome, ...] = ()
     """What has become of each changed key."""
     booted_at: datetime | None = None
@@ -125,14 +125,26 @@ class CommitReport:
     """The jobs, rules and files that the commit still waits for, each with the reason."""
     edits: tuple[Edit, ...] = ()
     """The commits that came into force with this one, and have changed services."""
-    replaced: tuple[ServiceName, ...] = ()
-    """The services that later commits have taken over before they were complete."""
+    replaced: tuple[str, ...] = ()
+    """The services and keys that later commits have taken over before they were complete."""
+    scheduled_at: datetime | None = None
+    """The first time for which the commit waits, if all that is left waits only for a time."""
+    failed: tuple[str, ...] = ()
+    """The subjects that qlop has given up, or that have not come back from this change."""
+
+    @property
+    def result(self) -> Result:
+        """Return the outcome of the whole commit."""
+        if self.is_complete:
+            return Result.COMPLETE
+        if self.failed:
+            return Result.FAILED
+        return Result.SCHEDULED if self.scheduled_at else Result.INCOMPLETE
 
     @property
     def is_complete(self) -> bool:
         """Return whether qlop has finished, and no job or rule of the commit waits for a person."""
-        waits = any(key.outcome is TakesEffect.WAITS_FOR_PERSON for key in self.outcomes)
-        return self.done_at is not None and not waits and not self.is_replaced
+        return self.done_at is not None and not _waits_for_person(self) and not self.is_replaced
 
     @property
     def awaits_agent(self) -> bool:
@@ -163,7 +175,10 @@ def report(
         # A revert in the same push leaves no trace in the services of the whole.
         edited = {*active.services, *asked.services}
     caused, left, done_at = _caused(active, later, is_part=asked is not None)
-    replaced = tuple(sorted(edited - {*left.services, *(left.finished or ())}))
+    replaced: tuple[str, ...] = (
+        *sorted(edited - {*left.services, *(left.finished or ())}),
+        *(f"{key} of {guest}" for guest, key in left.keys_replaced_since(active)),
+    )
     if asked is None and active.earlier is None:
         replaced = ()  # Records without it do not say which services were complete.
     if done_at is not None:
@@ -208,7 +223,7 @@ def report(
         for one in guests
     )
     outcomes = outcomes_since(active, later, status, is_done=done_at is not None)
-    return CommitReport(
+    found = CommitReport(
         commit=asked.commit if asked else active.commit,
         active_at=active.at,
         done_at=done_at,
@@ -216,7 +231,7 @@ def report(
         guests=tuple(with_true_addresses(one, outcomes) for one in guests),
         attempts=attempts,
         zone=status.zone if status is not None else "UTC",
-        follows=active.follows,
+        undo=undo_text(active, asked.commit if asked else active.commit, status),
         outcomes=outcomes,
         booted_at=max((one.at for one in applied.values()), default=None),
         awaits_person=bool(unfinished) and unfinished <= for_person,
@@ -226,6 +241,41 @@ def report(
         edits=tuple(edit for edit in active.edits or () if edit.services),
         replaced=replaced,
     )
+    if status is None or status.at < active.at or not left.awaits_work:
+        return found  # The first cycle of the commit is still running, or nothing is left.
+    return _with_result(found, left, {*unfinished, *(other.name for other in others)}, status)
+
+
+def _with_result(
+    found: CommitReport, left: CommitActive, unfinished: Collection[str], status: Status
+) -> CommitReport:
+    """Return the report with the failures of the unfinished subjects, or with their time."""
+    verdicts = {str(subject.name): subject.verdict for subject in status.everything}
+    failed_last: dict[str, bool] = {}
+    changed_at: dict[str, datetime] = {}
+    for attempt in found.attempts:
+        outcome = attempt.finished.outcome if attempt.finished else None
+        failed_last[attempt.intended.subject] = outcome is Outcome.FAILED
+        changed_at.setdefault(attempt.intended.subject, attempt.intended.at)
+    failed = {
+        name
+        for name in unfinished
+        if commit_result.is_given_up(verdicts.get(name), has_failed=failed_last.get(name, False))
+    }
+    for guest in GuestRecords(status).unusual:
+        at = changed_at.get(guest.name) if guest.name in unfinished else None
+        if at is not None and commit_result.is_down_after(guest.outage, at):
+            failed.add(guest.name)
+    if failed:
+        return replace(found, failed=tuple(sorted(failed)))
+    if _waits_for_person(found):
+        return found
+    at = commit_result.awaited_time(unfinished, verdicts, own_questions(left, status))
+    return replace(found, scheduled_at=at)
+
+
+def _waits_for_person(found: CommitReport) -> bool:
+    return any(key.outcome is TakesEffect.WAITS_FOR_PERSON for key in found.outcomes)
 
 
 def _earlier_edit(active: CommitActive, digits: str) -> Edit | None:
@@ -290,25 +340,16 @@ def _caused(
             is_finished = {*left.services} <= {*(left.finished or ())} and not left.consequences
             if is_part and is_finished:
                 return caused, left, record.at
-        elif isinstance(record, Intended) and _awaits(left, record):
+        elif isinstance(record, Intended) and action_commits.awaits(left, record):
             # An ordered restart takes along the writes that wait for a reboot.
             applies_writes = record.subject in need_reboot and record.verb in _RESTARTING
-            if applies_writes or not any(key.is_in(record) for key in _NOT_CAUSED):
+            if applies_writes or not any(key.is_in(record) for key in action_commits.NOT_CAUSED):
                 caused.add((record.action, record.attempt))
             if applies_writes:
                 need_reboot.remove(record.subject)
             elif record.verb is Verb.CONFIGURE and record.impact >= Impact.REBOOT:
                 need_reboot.add(record.subject)
     return caused, left, None
-
-
-def _awaits(active: CommitActive, intended: Intended) -> bool:
-    if intended.service in (active.finished or ()) and not active.consequences:
-        return (
-            False  # A consequence, such as a file, may still need actions of a finished service.
-        )
-    subjects = (consequence.subject for consequence in active.consequences or ())
-    return intended.service in active.awaited or intended.subject in subjects
 
 
 def _downtimes(
@@ -438,7 +479,12 @@ def headline(found: CommitReport) -> str:
     reasons = found.objects
     if not reasons and not any(guest.problem for guest in found.guests):
         reasons = ("qlop checks the result in its next cycle.",)
-    return " ".join((f"Not complete. In force since {utc_text(found.active_at)}.", *reasons))
+    lead = "Not complete."
+    if found.failed:
+        lead = f"Failed for {names_text(found.failed)}."
+    elif found.scheduled_at is not None:
+        lead = f"Scheduled for {utc_text(found.scheduled_at)}."
+    return " ".join((lead, f"In force since {utc_text(found.active_at)}.", *reasons))
 
 
 def _when(found: CommitReport, at: datetime) -> str:
@@ -569,7 +615,8 @@ def report_markdown(found: CommitReport) -> str:
     if len(found.edits) > 1:
         listed = (f"- {escaped(text)}" for text in _edit_texts(found))
         lines += ["These commits came into force together:", "", *listed, ""]
-    lines += [_undo_text(found), ""]
+    if found.undo:
+        lines += [_undo_text(found), ""]
     if found.attempts:
         shown = [
             one for entry in found.attempts for one in history.entry_lines(entry, now=_end(found))
@@ -579,16 +626,9 @@ def report_markdown(found: CommitReport) -> str:
 
 
 def _undo_text(found: CommitReport) -> str:
-    """Return the revert of all that came into force. A rebase or a push may bring many commits."""
-    if not found.follows:
-        # A merge commit requires -m 1, and other commits accept it.
-        return f"To undo this commit: `git revert -m 1 {found.commit.short_id}`"
-    # After `git pull`, the first parent of a merge is the new side, so -m 1 would undo the old one.
-    commits = f"{found.follows[:SHORT_ID_LENGTH]}..{found.commit.short_id}"
-    text = f"To undo these changes: `git revert --no-merges {commits}`"
     if any(attempt.intended.verb is Verb.RESIZE for attempt in found.attempts):
-        text += " A disk can't shrink, so keep its new size in the manifest."
-    return text
+        return f"{found.undo} A disk can't shrink, so keep its new size in the manifest."
+    return found.undo
 
 
 def _end(found: CommitReport) -> datetime:
@@ -613,6 +653,8 @@ def report_document(found: CommitReport) -> Document:
         "commit": json_value(found.commit),
         "active_at": json_value(found.active_at),
         "done_at": json_value(found.done_at),
+        "result": found.result.value,
+        "scheduled_at": json_value(found.scheduled_at),
         "is_complete": found.is_complete,
         "is_replaced": found.is_replaced,
         "awaits_agent": found.awaits_agent,

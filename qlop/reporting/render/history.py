@@ -49,9 +49,9 @@ from qlop.model.times.local_time import utc_seconds_text
 from qlop.model.value_class import value_class
 from qlop.reporting.descriptions import by_hand
 from qlop.reporting.descriptions.by_hand import HandEvent
+from qlop.reporting.descriptions.commit import commit_text
 from qlop.reporting.descriptions.incident import incident_text
 from qlop.reporting.descriptions.order import end_text, names_of, order_document, order_text
-from qlop.reporting.render.commit import commit_text
 
 # Find in the journal when guests went missing, and who deleted them.
 

@@ -85,6 +85,7 @@ def later_hold(approval: Approve, what: str) -> Held:
         reason=Hold.WINDOW,
         message=sentence(f"Waiting until {utc_text(approval.since)}, as approved, {what}"),
         remedy=f"No action needed. To withdraw the approval: `qlop revoke {approval.id}`.",
+        until=approval.since,
     )
 
 

@@ -506,6 +506,7 @@ def _window_hold(builder: PlanBuilder, want: DesiredGuest, step: ProposedAction)
                 *step.hints,
             )
         ),
+        until=opens_at,
     )
 
 

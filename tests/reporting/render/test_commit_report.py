@@ -56,7 +56,7 @@ def downtimes(found: CommitReport) -> dict[GuestName, float]:
 
 def test_complete_commit_as_text_and_markdown() -> None:
     found = of(
-        active(0, FIRST, SIMRS),
+        replace(active(0, FIRST, SIMRS), follows=SECOND.id, earlier=()),
         REBOOT,
         done(REBOOT, 0.5),
         CommitDone(at=at(3), commit=FIRST),
@@ -196,7 +196,7 @@ def test_unknown_commit_has_no_report() -> None:
 
 
 def test_revert_covers_all_commits_since_the_one_in_force() -> None:
-    found = of(replace(active(0, SECOND, SIMRS), follows=FIRST.id), commit=SECOND)
+    found = of(replace(active(0, SECOND, SIMRS), follows=FIRST.id, earlier=()), commit=SECOND)
 
     assert "`git revert --no-merges aaaaaaaaaa..bbbbbbbbbb`" in report_markdown(found)
 

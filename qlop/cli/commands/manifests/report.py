@@ -3,7 +3,7 @@
 import re
 import time
 from contextlib import suppress
-from datetime import timedelta
+from datetime import datetime, timedelta
 from http import HTTPStatus
 from pathlib import Path
 from typing import Annotated
@@ -19,11 +19,15 @@ from qlop.cli.printing import terminal, unpushed_commit
 from qlop.cli.printing.terminal import CommandError
 from qlop.model import units
 from qlop.model.outcomes.key_outcome import TakesEffect
+from qlop.model.status.commit_result import Result
 from qlop.model.text.json_value import Document, documents_in
+from qlop.reporting.telemetry.clock import SystemClock
 
 POLL_S = 2.0
 PERSON_AFTER_S = 10.0
 """The daemon needs a cycle to see an approval that was given just before the command."""
+FAILED_AFTER_S = 300.0
+"""A guest that starts more slowly than its checks allow may still come back."""
 _NOT_FETCHED = "The daemon may not have fetched it yet. To wait for it, add --wait 30m."
 
 
@@ -65,9 +69,11 @@ def report(
     has never answered, `--wait` gives it three minutes after a boot, and the report only names it.
 
     `--wait` names the guests that need a person, and goes on waiting, because a colleague may
-    answer meanwhile.
+    answer meanwhile. It ends at once if the commit is scheduled for a later time, and five minutes
+    after a failure.
 
-    Exit codes: 0 complete, 3 not complete or only partly, 1 error.
+    Exit codes: 0 complete; 2 scheduled, so all that is left waits only for a window or an approved
+    time; 3 needs a person, is still at work, or was replaced; 1 failed, or an error.
     """
     daemon = find_daemon.find(remote, config, overrides)
     if isinstance(daemon, Path):
@@ -78,18 +84,19 @@ def report(
     if re.fullmatch(r"[0-9a-fA-F]+", commit) is None:
         commit = _id_of(commit, daemon)
     deadline = time.monotonic() + (wait.total_seconds() if wait is not None else 0)
-    people = _PersonWatch()
+    people, good_at = _PersonWatch(), time.monotonic()
     while True:
         poll.patience_s = deadline - time.monotonic()
         reply = poll.answer("commits", commit)
         if isinstance(reply, Refusal):
             _end_if_refused(commit, daemon)
         document = _document(reply) if isinstance(reply, DaemonReply) else {}
-        is_complete = bool(document.get("is_complete"))
-        has_ended = (
-            not document.get("awaits_agent") if is_complete else document.get("is_replaced")
-        )
-        if has_ended or time.monotonic() >= deadline:
+        left = timedelta(seconds=deadline - time.monotonic())
+        has_failed = document.get("result") == Result.FAILED.value
+        if not has_failed:
+            good_at = time.monotonic()
+        is_lasting = time.monotonic() - good_at >= FAILED_AFTER_S
+        if left <= timedelta() or is_lasting or _has_ended(document, left):
             break
         people.note({} if poll.is_settling else _for_person(document))
         poll.pause(POLL_S)
@@ -106,7 +113,20 @@ def report(
         terminal.show_text(str(text))
     else:
         terminal.show(reply.lines)
-    return options.CONVERGED if is_complete else options.HELD
+    if document.get("is_complete"):
+        return options.CONVERGED
+    if has_failed:
+        return options.ERROR
+    return options.CHANGES if document.get("scheduled_at") else options.HELD
+
+
+def _has_ended(document: Document, left: timedelta) -> bool:
+    """Return whether qlop has nothing more to do for the commit in the time that is left."""
+    if document.get("is_complete"):
+        return not document.get("awaits_agent")
+    if at := document.get("scheduled_at"):
+        return datetime.fromisoformat(str(at)) >= SystemClock().now() + left
+    return bool(document.get("is_replaced"))
 
 
 class _PersonWatch:

@@ -70,7 +70,8 @@ def with_changes(
 ) -> CommitActive:
     """Return a new commit with its changed keys, and with the work that it causes elsewhere."""
     with contained(_CHANGED_KEYS):
-        active = replace(active, changes=all_guests.changed_keys(inputs, plan, before))
+        changes = all_guests.changed_keys(inputs, plan, before)
+        active = replace(active, changes=changes, replaces_by_key=before is not None)
     if before is not None and all_guests.differ(before, inputs.desired):
         with contained(_CONSEQUENCES):
             old = caused_work.plan_with(inputs, before)

@@ -1,7 +1,7 @@
 """Comment on pull requests: the predicted impact before the merge, the measured one after it."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Final
@@ -9,8 +9,8 @@ from typing import Final
 import structlog
 
 from qlop.adapters.system import progress
-from qlop.model.history.commits import CommitActive
-from qlop.model.history.records import JournalRecord
+from qlop.model.history.records import CommitRecord
+from qlop.model.history.selection import Records, Selection
 from qlop.model.messages.finding import Finding, Severity
 from qlop.model.outcomes.key_outcome import TakesEffect
 from qlop.model.status.status import Status
@@ -19,7 +19,7 @@ from qlop.reporting.render.commit_report import CommitReport, report, report_mar
 from qlop.sources.forge import Comment, Forge, ForgeDownError, ForgeError, PullRequest
 
 REPORTED_FOR: Final = timedelta(days=7)
-"""How long the results of a commit are added to its comment."""
+"""How long after its beginning or its end the results of a commit are added to its comment."""
 REPORTS_MAX: Final = 20
 
 log = structlog.get_logger(__name__)
@@ -36,8 +36,8 @@ class PullRequestComments:
     """Returns the predicted impact as Markdown. Raises ``PortError`` if this is not possible."""
     revision: Callable[[], str]
     """Returns the active revision. After a change of it, the impact may be another one."""
-    reports: Callable[[], Awaitable[Iterable[CommitReport]]]
-    """Returns the reports of the last commits."""
+    reports: Callable[[Collection[str]], Awaitable[Iterable[CommitReport]]]
+    """Returns the reports of the last commits, except those with these ids."""
     problem: str = ""
     _is_server_down: bool = False
     _finished: set[str] = field(default_factory=set)
@@ -76,9 +76,8 @@ class PullRequestComments:
             for pull_request in await self.forge.open_pull_requests():
                 if pull_request.branch == self.branch:
                     await self._add_prediction(pull_request)
-            for found in await self.reports():
-                if found.commit.id not in self._finished:
-                    await self._add_result(found)
+            for found in await self.reports(self._finished):
+                await self._add_result(found)
         except (ForgeError, PortError) as error:
             if not self.problem:
                 log.warning("pull requests not commented", error=str(error))
@@ -117,18 +116,24 @@ class PullRequestComments:
 
 
 def recent_reports(
-    records: Sequence[JournalRecord], status: Status | None, now: datetime
+    read: Records, status: Status, now: datetime, finished: Collection[str] = ()
 ) -> tuple[CommitReport, ...]:
-    """Return the reports of the last commits, newest first."""
-    recent = [
-        (index, record.commit.id)
-        for index, record in enumerate(records)
-        if isinstance(record, CommitActive) and now - record.at <= REPORTED_FOR
-    ][-REPORTS_MAX:]
-    if not recent:
+    """Return the reports of the commits that are open, or have lately begun or ended.
+
+    A window may open weeks after the merge. The commits in ``finished`` are left out.
+    """
+    since = now - REPORTED_FOR
+    recent = (
+        record
+        for record in read(Selection(since=since))
+        if isinstance(record, CommitRecord) and record.at >= since
+    )
+    wanted = {record.commit.id: record.commit for record in (*status.open_commits, *recent)}
+    commits = [commit for commit in wanted.values() if commit.id not in finished][-REPORTS_MAX:]
+    if not commits:
         return ()
-    needed, ids = records[recent[0][0] :], dict.fromkeys(commit for _, commit in reversed(recent))
-    return tuple(filter(None, (report(needed, commit, status) for commit in ids)))
+    records = read(Selection(since=min(since, *(commit.at for commit in commits))))
+    return tuple(filter(None, (report(records, one.id, status) for one in reversed(commits))))
 
 
 _KEY_START: Final = "<!-- prediction for "

@@ -22,8 +22,8 @@ from qlop.model.status.waits import OneHold, holds_of, key_of, need_in, newly_la
 from qlop.model.subject import Subject, SubjectKind
 from qlop.model.text.duration import age_text
 from qlop.model.verdict import Act, Converged, Held, Hold, Verdict
+from qlop.reporting.descriptions.commit import commit_text
 from qlop.reporting.descriptions.order import order_text, subject_of
-from qlop.reporting.render.commit import commit_text
 from qlop.upkeep.cluster_clock import CODE
 
 GIT_FAILED = "git-failed"

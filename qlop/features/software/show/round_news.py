@@ -1,7 +1,7 @@
-"""Tell what patching still needs, and the result of each round in one message."""
+"""Tell what patching still needs, and the result of each round or window in one message."""
 
-from collections.abc import Iterator
-from datetime import timedelta
+from collections.abc import Iterator, Sequence
+from datetime import datetime, timedelta
 
 from qlop.features.software.show.patching import counts_text, next_text, word_of
 from qlop.model.features.software import PatchRound, PatchSetup, PatchState
@@ -16,12 +16,16 @@ from qlop.model.units import counted
 _NEWS_FOR = timedelta(days=1)
 _NAMES_MAX = 15
 _LINES_MAX = 25
+_SEE_STATUS = "`qlop status` shows what is left, with remedies."
 _MISSED = frozenset({PatchState.FAILED, PatchState.NOT_REACHED})
 
 
 def problems(status: Status) -> Problems:
-    """Yield the missing set-up, and the round that has just ended."""
-    patching = status.patching
+    """Yield the missing set-up, and the round or window that has just ended."""
+    patching, window = status.patching, status.last_window
+    if window and window.round_at is None and status.at - window.ended_at <= _NEWS_FOR:
+        title = f"Maintenance window: {window.counts}."
+        yield _news("window", window.opened_at, title, window.lines, _SEE_STATUS)
     if patching is None:
         return
     labels = labels_of(status)
@@ -32,16 +36,25 @@ def problems(status: Status) -> Problems:
         return
     states = {row.state for row in patching.guests}
     is_frequent = patching.next_at and patching.next_at - patching.opened_at < timedelta(days=6)
-    if is_frequent and states.isdisjoint({*_MISSED, PatchState.UPDATED}):
+    title, lines = f"Patching: {counts_text(patching)}.", [*_results(patching, labels)]
+    if window and window.round_at == patching.opened_at:
+        title += f" Other changes: {window.counts}."
+        lines = [*window.lines, *lines]
+    elif is_frequent and states.isdisjoint({*_MISSED, PatchState.UPDATED}):
         return  # A nightly window would send "nothing to do" each morning.
-    yield Problem(
-        key=f"{NOTE}patching/{patching.opened_at.isoformat()}",
-        code="patching",
+    remedy = f"The page and `qlop patching` show all guests, with remedies. {next_text(patching)}"
+    yield _news("patching", patching.opened_at, title, lines, remedy)
+
+
+def _news(code: str, at: datetime, title: str, lines: Sequence[str], remedy: str) -> Problem:
+    return Problem(
+        key=f"{NOTE}{code}/{at.isoformat()}",
+        code=code,
         need=Need.INFO,
-        title=f"Patching: {counts_text(patching)}.",
-        details=tuple(_results(patching, labels))[:_LINES_MAX],
-        remedy=f"The page and `qlop patching` show all guests, with remedies. {next_text(patching)}",
-        since=patching.opened_at,
+        title=title,
+        details=tuple(lines[:_LINES_MAX]),
+        remedy=remedy,
+        since=at,
         delay=Delay.NONE,
         proof=Proof.CLUSTER,
         is_news=True,

@@ -4,10 +4,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 
-from qlop.model.action import expect
 from qlop.model.action.verb import Verb
-from qlop.model.guest import wording
-from qlop.model.guest.guest import GuestKind
+from qlop.model.history import action_commits
 from qlop.model.history.boot_wait import BootWait
 from qlop.model.history.commits import CommitActive
 from qlop.model.history.records import (
@@ -19,7 +17,6 @@ from qlop.model.history.records import (
     Outcome,
 )
 from qlop.model.ids import GuestName
-from qlop.model.outcomes.changed_key import ChangedKey
 from qlop.model.value_class import value_class
 
 _NEW_PROCESS = frozenset({Verb.START, Verb.REBOOT, Verb.RESTART})
@@ -107,16 +104,10 @@ def boots_after(active: CommitActive, later: Iterable[JournalRecord]) -> dict[Gu
 
 
 def _after(wait: BootWait, intended: Intended, at: datetime) -> BootWait:
-    if not wait.is_written and _writes(intended, wait.change):
+    if not wait.is_written and action_commits.writes(intended, wait.change):
         wait = replace(wait, since=at, node=intended.target)
     if wait.is_written and intended.verb is Verb.MIGRATE:
         return replace(wait, node=intended.target, moved_at=at)
     if wait.is_written and intended.verb in _NEW_PROCESS:
         return replace(wait, is_restarted=True)
     return wait
-
-
-def _writes(intended: Intended, change: ChangedKey) -> bool:
-    if change.kind is GuestKind.VM and expect.CLOUD_INIT.is_in(intended):
-        return True
-    return wording.key_text(change.kind, change.field) in (expect.WRITTEN.get(intended) or "")

@@ -4,7 +4,7 @@ The executor ends an action only when its effect is visible. A replacement and a
 several actions, so they become deeds only when the journal has their result.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta
 
@@ -14,8 +14,9 @@ from qlop.model.action.verb import Verb
 from qlop.model.desired.change_policy import POWER
 from qlop.model.features.drain import NO_SERVICE
 from qlop.model.guest.impact import Impact
-from qlop.model.history import by_hand_text
+from qlop.model.history import action_commits, by_hand_text
 from qlop.model.history.by_hand import HandChange, HandState, Watched
+from qlop.model.history.commits import CommitActive
 from qlop.model.history.deed import Deed
 from qlop.model.history.folds.turns import Turns
 from qlop.model.history.records import (
@@ -168,11 +169,18 @@ class DeedFold:
                 what = "marked for removal"  # PVE removes the job at its next run.
             self._add(Deed(at=finished.at, subject=intended.subject, service="", what=what))
 
-    def end(self, intended: Intended, finished: Finished) -> None:
-        """Note the end of an action on a guest."""
+    def end(
+        self, intended: Intended, finished: Finished, incomplete: Iterable[CommitActive] = ()
+    ) -> None:
+        """Note the end of an action on a guest, while these commits are ``incomplete``."""
         verb = intended.verb
         if finished.outcome is Outcome.SUCCEEDED and (verb in _WORDS or verb is Verb.REPLACE):
+            count = len(self._deeds)
             self._succeed(intended, finished.at)
+            if commits := action_commits.commits_of(intended, incomplete):
+                self._deeds[count:] = [
+                    replace(deed, commits=commits) for deed in self._deeds[count:]
+                ]
         elif finished.outcome is Outcome.SUCCEEDED and (
             deed := _timed_snapshot(intended, finished.at)
         ):
@@ -254,8 +262,9 @@ class DeedFold:
 
     def _note_start(self, vmid: VmId) -> None:
         if deed := self._awaiting_start.pop(vmid, None):
-            index = next(i for i in reversed(range(len(self._deeds))) if self._deeds[i] is deed)
-            self._deeds[index], self._published = replace(deed, awaits_start=False), None
+            index = next(i for i in reversed(range(len(self._deeds))) if self._deeds[i] == deed)
+            self._deeds[index] = replace(self._deeds[index], awaits_start=False)
+            self._published = None
 
     def _is_setup(self, intended: Intended) -> bool:
         """Return whether an action is only a step of a creation or of a replacement."""

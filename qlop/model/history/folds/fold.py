@@ -406,7 +406,7 @@ class HistoryFold:
             return
         self._healing.end(intended, record)
         self._drains.end(intended, record)
-        self._deeds.end(intended, record)
+        self._deeds.end(intended, record, self._commits.incomplete.values())
         self._boot_keys.end(intended, record)
         self._instances.end(intended, record)
         self._interruptions.end(intended, record)

@@ -24,7 +24,7 @@ from qlop.model.status.problem import Doubt
 from qlop.model.status.released import asks_to_adopt, released_names
 from qlop.model.status.status import NodeStatus, Status
 from qlop.model.text import line
-from qlop.reporting.render.commit import short_revision
+from qlop.reporting.descriptions.commit import short_revision
 from qlop.reporting.render.page import answers, commits, dead_node, guest_buttons
 from qlop.reporting.render.page.approvals import beyond_fuse, order_rows, tonight
 from qlop.reporting.render.page.guests import Filter, by_urgency, guest_list

@@ -32,12 +32,12 @@ from qlop.model.text.wrap import narrow_table, wrapped
 from qlop.model.times.local_time import local_text
 from qlop.model.units import counted
 from qlop.model.verdict import SubjectVerdict, is_old_name
+from qlop.reporting.descriptions.commit import commit_text, short_revision
 from qlop.reporting.descriptions.order import order_document, order_lines, order_text, with_end
 from qlop.reporting.descriptions.request_commit import commits_behind
 from qlop.reporting.problems.accepted import problem_document
 from qlop.reporting.problems.find import of_guests_in_lost_networks
 from qlop.reporting.render import status_tables as tables
-from qlop.reporting.render.commit import commit_text, short_revision
 from qlop.reporting.render.finding import finding_document, finding_lines, once_each
 from qlop.reporting.render.guest_checks import shown_health
 from qlop.reporting.render.guest_record import record_document

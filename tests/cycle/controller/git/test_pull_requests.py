@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from pathlib import Path
 
@@ -11,6 +11,7 @@ from pydantic import SecretStr
 
 from qlop.cycle.controller.git.pull_requests import PullRequestComments, recent_reports
 from qlop.model.history.commits import CommitActive, CommitDone
+from qlop.model.history.records import JournalRecord
 from qlop.model.ids import ServiceName
 from qlop.ports import ErrorKind, PortError
 from qlop.reporting.render.commit_report import CommitReport
@@ -28,6 +29,10 @@ ACTIVE = CommitActive(at=worlds.NOW, commit=COMMIT, services=(ServiceName("db"),
 DONE = CommitDone(at=worlds.NOW + timedelta(minutes=3), commit=COMMIT)
 
 
+def reader(records):
+    return lambda wanted: [record for record in records if record.at >= wanted.since]
+
+
 @dataclass(slots=True)
 class Site:
     """A server with the API of Forgejo, and the comments of qlop."""
@@ -35,7 +40,7 @@ class Site:
     forgejo: Forgejo
     server: Server
     comments: PullRequestComments
-    reports: tuple[CommitReport, ...] = ()
+    records: tuple[JournalRecord, ...] = ()
     predicted: list[int] = field(default_factory=list)
     error: PortError | None = None
     revision: str = "r1"
@@ -57,8 +62,8 @@ def site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Site]:
             found.predicted.append(pull_request.number)
             return f"### Predicted impact of {pull_request.head}\n"
 
-        async def reports() -> tuple[CommitReport, ...]:
-            return found.reports
+        async def reports(finished) -> tuple[CommitReport, ...]:
+            return recent_reports(reader(found.records), worlds.STATUS, worlds.NOW, finished)
 
         comments = PullRequestComments(
             forge=Forge(url, SecretStr(TOKEN), certificate.ca_file),
@@ -96,11 +101,11 @@ def test_result_is_added_to_the_same_comment(site: Site) -> None:
     site.update()
     del site.forgejo.heads[7]
     site.forgejo.merges[COMMIT.id] = 7
-    site.reports = recent_reports([ACTIVE], worlds.STATUS, worlds.NOW)
+    site.records = (ACTIVE,)
     site.update()
     assert "**Not complete." in site.forgejo.texts(7)[0]
 
-    site.reports = recent_reports([ACTIVE, DONE], worlds.STATUS, worlds.NOW)
+    site.records = (ACTIVE, DONE)
     site.update()
     (text,) = site.forgejo.texts(7)
     assert text.index("3m after qlop loaded the commit") < text.index(
@@ -113,7 +118,7 @@ def test_result_is_added_to_the_same_comment(site: Site) -> None:
 
 
 def test_commit_without_a_pull_request_is_not_reported(site: Site) -> None:
-    site.reports = recent_reports([ACTIVE], worlds.STATUS, worlds.NOW)
+    site.records = (ACTIVE,)
 
     site.update()
 
@@ -122,7 +127,19 @@ def test_commit_without_a_pull_request_is_not_reported(site: Site) -> None:
 
 
 def test_old_commit_is_not_reported() -> None:
-    assert recent_reports([ACTIVE], worlds.STATUS, worlds.NOW + timedelta(days=8)) == ()
+    later = worlds.NOW + timedelta(days=8)
+
+    assert recent_reports(reader([ACTIVE, DONE]), worlds.STATUS, later) == ()
+
+
+def test_commit_for_a_monthly_window_is_reported_until_after_its_night() -> None:
+    night = worlds.NOW + timedelta(days=25)
+    waiting = replace(worlds.STATUS, open_commits=(ACTIVE,))
+
+    (before,) = recent_reports(reader([ACTIVE]), waiting, night)
+    (after,) = recent_reports(reader([ACTIVE, replace(DONE, at=night)]), worlds.STATUS, night)
+
+    assert (before.done_at, after.done_at) == (None, night)
 
 
 def test_prediction_waits_until_it_is_possible(site: Site) -> None:
