@@ -426,6 +426,8 @@ class State:
     """The guests that are off and wait for another one, in the form of ``running``."""
     copying: Mapping[str, str] = field(default_factory=dict)
     """The guests with a running disk move or migration, each with its hold and the remedy."""
+    holds: Mapping[str, str] = field(default_factory=dict)
+    """The same for each guest that is held."""
     boot_proofs: Mapping[str, Plain] = field(default_factory=dict)
     """The value of the ``BootProof`` of each guest, None if nothing shows its boot."""
     awaiting_boot: Sequence[str] | None = None
@@ -545,8 +547,14 @@ def parse_state(document: Plain) -> State:
     guests = documents_in(status.get("guests"))
     awaiting_boot = status.get("awaiting_boot")
     orders = (*documents_in(status.get("orders")), *documents_in(status.get("planned_orders")))
+    holds = {
+        str(guest.get("name")): f"{guest.get('message')} {guest.get('remedy')}"
+        for guest in guests
+        if "message" in guest
+    }
     return State(
         known=bool(guests),
+        holds=holds,
         boot_proofs={str(guest.get("name")): guest.get("boot_proof") for guest in guests},
         awaiting_boot=[*map(str, awaiting_boot)] if isinstance(awaiting_boot, list) else None,
         commit=str(commit["id"]) if isinstance(commit := status.get("commit"), dict) else "",
@@ -554,7 +562,7 @@ def parse_state(document: Plain) -> State:
         running=_replicas([guest for guest in guests if guest.get("power") == "running"]),
         waiting=_replicas([guest for guest in guests if _waits_for_its_start(guest)]),
         copying={
-            str(guest.get("name")): f"{guest.get('message')} {guest.get('remedy')}"
+            str(guest.get("name")): holds[str(guest.get("name"))]
             for guest in guests
             if _is_being_copied(guest)
         },

@@ -34,11 +34,6 @@ class ClusterClock:
             self._differences[endpoint] = difference
 
     @property
-    def is_compared(self) -> bool:
-        """Return whether a node has told its time."""
-        return bool(self._differences)
-
-    @property
     def ahead(self) -> timedelta:
         """Return how far the clock of the median node is ahead, 0 if the clocks agree."""
         if not self._differences:

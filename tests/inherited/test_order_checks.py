@@ -43,7 +43,7 @@ def test_guest_reboots_after_one_answer(tmp_path):
         (request,) = view.status.awaiting_approval
         form = {"kind": "approve", "target": approval_key(request.action), "reason": "why"}
 
-        (fuse,) = page_orders.expected_fuses(form, view, view.status)
+        (fuse,) = page_orders.foresight(form, view, view.status).expected_fuses
         (approval,) = page_orders.orders_of(form, None, view.status, by="ani", now=view.now)
         orders = page_orders.passing_fuses(approval, fuse.fingerprint, [fuse])
         site.give(orders)
@@ -89,10 +89,10 @@ def test_fourth_approval_for_tonight_needs_an_answer(tmp_path):
         since = iso_text(tonight(view.now, view.status.zone)[0])
         forms = [{"kind": "tonight", "target": actions[name], "since": since} for name in FOUR]
         for form in forms[:3]:
-            assert page_orders.expected_fuses(form, site.view(), view.status) == ()
+            assert page_orders.foresight(form, site.view(), view.status).expected_fuses == ()
             site.give(page_orders.orders_of(form, None, view.status, by="ani", now=view.now))
 
-        (fuse,) = page_orders.expected_fuses(forms[3], site.view(), view.status)
+        (fuse,) = page_orders.foresight(forms[3], site.view(), view.status).expected_fuses
         (fourth,) = page_orders.orders_of(forms[3], None, view.status, by="ani", now=view.now)
         refusal = post_order(site, fourth)
 

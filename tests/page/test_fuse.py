@@ -10,6 +10,7 @@ from qlop.daemon.web.authorization import Right
 from qlop.daemon.web.tokens import line_of
 from qlop.model.plan.plan import TrippedFuse
 from qlop.model.plan.preview import Foresight
+from qlop.model.verdict import Held, Hold
 from tests.daemon.web.views import VIEW, Obedient
 from tests.page.browser import PHONE, visiting
 from tests.page.fixed_daemon import QUIET, serving
@@ -19,6 +20,7 @@ from tests.page.test_requests import LOSS
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.timeout(300)]  # runs a browser
 
 FUSE = TrippedFuse(fingerprint="aaaa", message="Too many.", actions=frozenset({LOSS.id}))
+FROZEN = Held(reason=Hold.FROZEN, message="ani froze all changes.")
 
 
 def test_answer_covers_only_the_fuse_that_was_shown(browser, tmp_path):
@@ -28,7 +30,7 @@ def test_answer_covers_only_the_fuse_that_was_shown(browser, tmp_path):
         seen=replace(
             VIEW,
             status=replace(QUIET, awaiting_approval=(LOSS,)),
-            foresee=lambda *_: Foresight(expected_fuses=tuple(fuses)),
+            foresee=lambda *_: Foresight(expected_fuses=tuple(fuses), holds={LOSS.id: FROZEN}),
         )
     )
     with serving(daemon, tmp_path) as url, visiting(browser, url, **PHONE) as visit:
@@ -36,6 +38,7 @@ def test_answer_covers_only_the_fuse_that_was_shown(browser, tmp_path):
         visit.sign_in("act")
         page.get_by_role("button", name="Approve now: db").tap()
         expect(dialog).to_contain_text("This approval trips a fuse.Too many.")
+        expect(dialog).to_contain_text("held, also with your approval.ani froze all changes.")
         dialog.get_by_label("Reason").fill("why")
         dialog.get_by_label("To confirm").fill("db")
         dialog.get_by_label("Let these changes pass the fuse").check()

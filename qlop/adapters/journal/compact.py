@@ -151,6 +151,8 @@ def _outdated_guests_seen(
         newest |= {(f"turn of {turn.guest}", 0): index for turn in record.turns}
         if record.turn_stop is not None:
             newest["stop of turns", 0] = index
+        if record.in_turn_at is not None:
+            newest["approvals in turn", 0] = index
         if record.utc_schedules is not None:
             newest["schedules in UTC", 0] = index
         watched = (*(one.vmid for one in record.watched), *record.unwatched)

@@ -41,9 +41,10 @@ Release 1.6 would apply another rule at the end of the snapshot, and suspend gue
 """
 
 FORMAT_KEPT_DISKS = 4
-"""The format of a swap that moves disks, and of a recurring acceptance.
+"""The format of a swap that moves disks, of a recurring acceptance, and of an approval that lapses.
 
-Release 2.0 would give the guest empty disks, and end the acceptance with the next recovery.
+Release 2.0 would give the guest empty disks, end the acceptance with the next recovery, and use
+the approval for a whole day.
 """
 
 _KINDS_BY_NAME = {name.value: kind for kind, name in KINDS.items()}
@@ -70,6 +71,8 @@ def _format_of(order: Order) -> int:
     if isinstance(order, Restore) and order.kept:
         return FORMAT_KEPT_DISKS
     if isinstance(order, Accept) and order.is_recurring:
+        return FORMAT_KEPT_DISKS
+    if isinstance(order, Approve) and order.lapses:
         return FORMAT_KEPT_DISKS
     if isinstance(order, KeepSnapshot) and order.at_end is not None:
         return FORMAT_AT_END

@@ -1,8 +1,9 @@
 """Decide which waiting changes ``qlop approve`` means, and what it must ask first."""
 
+import math
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from datetime import datetime
+from datetime import datetime, timedelta
 
 from qlop.cycle.command_rules.waiting import Request, Waiting, WaitingFuse, fuses_in, requests_in
 from qlop.model.action.action_id import action_name
@@ -12,7 +13,9 @@ from qlop.model.history.trial import DISKS_APPROVED_FOR
 from qlop.model.ids import ActionId
 from qlop.model.messages.command_error import CommandError
 from qlop.model.messages.remedy import Remedy, command
+from qlop.model.orders.orders import Approve, approval_id
 from qlop.model.text.json_value import Plain
+from qlop.model.units import format_span
 
 ID_LENGTH_MIN = 4
 """Fewer digits of an id could be a typing error that matches another action."""
@@ -51,7 +54,10 @@ def actions_named(state: Waiting, name: str, *, is_refusal: bool = False) -> lis
         meant = _requests_of_service(state, name, is_refusal=is_refusal)
     if not meant:
         remedy = f"{_waiting_text(state)}\nIf it was refused, `qlop status` shows how to be asked again."
-        raise CommandError(f"no action waiting for approval matches {name}", remedy)
+        # A guest with a lock or on an offline node has no request until that ends.
+        held = (guest for guest in state.guests_of(name) or [name] if guest in state.holds)
+        reasons = "".join(f"{guest} is held: {state.holds[guest].strip()}\n" for guest in held)
+        raise CommandError(f"no action waiting for approval matches {name}", reasons + remedy)
 
     needs_id = any(_why_not_routine(request) for request in _sharing_a_guest(meant))
     if needs_id and not is_refusal:
@@ -200,11 +206,15 @@ def unknown_names(state: Waiting, names: Iterable[str]) -> list[str]:
 
 
 def coming(
-    foresight: Mapping[str, Plain], names: Sequence[str]
+    foresight: Mapping[str, Plain], names: Sequence[str], *, has_times: bool = False
 ) -> tuple[list[Request], list[WaitingFuse]]:
-    """Return the requests and the fuses with these names, which the daemon will have soon."""
+    """Return the requests and the fuses with these names, which the daemon will have soon.
+
+    A command that ``has_times`` may also mean a change that is approved for other times.
+    """
     named_requests: list[Request] = []
-    for request in requests_in(foresight.get("asks")):
+    approved = requests_in(foresight.get("approved")) if has_times else []
+    for request in (*requests_in(foresight.get("asks")), *approved):
         if any(matches(request, name) for name in names):
             named_requests.append(request)
 
@@ -226,6 +236,26 @@ def fuse_notes(fuse: WaitingFuse) -> list[str]:
     for verb, subjects in by_verb.items():
         notes.append(f"  {verb}: {', '.join(subjects)}")
     return notes
+
+
+def hold_note(approval: Approve, held: Mapping[str, Plain]) -> str:
+    """Return what a person must know who has approved a change that something else holds."""
+    subject = action_name(approval.action).subject
+    note = f"The change of {subject} is held. {held.get('message')} {held.get('remedy')}".strip()
+    return f"{note} If it is held for an hour, qlop asks again." if approval.lapses else note
+
+
+def late_note(late_s: Mapping[str, Plain], more_words: Sequence[str]) -> str:
+    """Return the warning that turns do not fit into an approval, with the command for a longer one."""
+    needed = timedelta(seconds=max(int(str(seconds)) for seconds in late_s.values()))
+    hours = math.ceil(2 * needed / timedelta(hours=1))  # Half of it is a reserve.
+    ids = [approval_id(ActionId(action)) for action in late_s]
+    names = ", ".join(action_name(ActionId(action)).subject for action in late_s)
+    return Remedy(
+        f"The guests take turns, which probably takes {format_span(needed)}. This approval may end"
+        f" before the turn of {names}, and qlop then asks again. For more time: ",
+        command("qlop", "approve", *ids, "--for", f"{hours}h", *more_words),
+    )
 
 
 def question(

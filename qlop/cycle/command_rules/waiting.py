@@ -43,6 +43,11 @@ class Request:
         return self.impact == json_value(impact)
 
     @property
+    def interrupts(self) -> bool:
+        """Return whether users may notice the change."""
+        return not (self.has_impact(Impact.NONE) or self.has_impact(Impact.HOT))
+
+    @property
     def loses_data(self) -> bool:
         """Return whether the change loses data."""
         return self.has_impact(Impact.DATA_LOSS)
@@ -69,6 +74,10 @@ class Waiting(Protocol):
     @property
     def fuses(self) -> Sequence[WaitingFuse]:
         """Return the fuses that hold a plan."""
+
+    @property
+    def holds(self) -> Mapping[str, str]:
+        """Return the hold of each guest, with its remedy."""
 
     def guests_of(self, service: str) -> list[str]:
         """Return the guests of a service."""

@@ -27,7 +27,7 @@ from qlop.model.plan.keeping import Writing
 from qlop.model.plan.plan import LastAddresses, PastTwins, PlanInput, ReplicaStarts, VerifiedDumps
 from qlop.model.secrets.secret import SecretRef
 from qlop.model.status.ordered_guests import for_present_guests
-from qlop.rules import stranded_actions
+from qlop.rules import approval_lapse, stranded_actions
 from qlop.upkeep.cluster_clock import ClusterClock
 
 
@@ -84,7 +84,7 @@ class InputBuilder:
     """Without it, the health of all guests is unknown."""
     checks_file: ChecksFileWatch = field(default_factory=ChecksFileWatch)
     cluster_clock: ClusterClock | None = None
-    """Without it, the clocks count as equal."""
+    """Without it, the clocks count as equal, but only the running time confirms a freeze's end."""
     placements: Mapping[GuestName, NodeName] = field(default_factory=dict)
     """The nodes for new guests that a saved plan has chosen."""
     use_secrets: Callable[[Desired], Mapping[SecretRef, str]] = _no_unusable_secrets
@@ -113,9 +113,9 @@ class InputBuilder:
         ahead = timedelta()
         with contained(judgement("the ends of orders", stops_plan=True)):
             ahead = self.cluster_ahead()
+            orders = approval_lapse.with_lapses(orders, history, now)
             # A wrong clock must not prolong an approval, or shorten a freeze.
-            is_compared = self.cluster_clock is not None and self.cluster_clock.is_compared
-            orders = with_true_ends(orders, history.runs, ahead if is_compared else None)
+            orders = with_true_ends(orders, history.runs, ahead if self.cluster_clock else None)
             orders = for_present_guests(orders, observed)
         with contained(judgement("the running actions", stops_plan=True)):
             if not is_acting:

@@ -59,7 +59,7 @@ from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.plan.questions import FIRST
 from qlop.model.value_class import value_class
 from qlop.model.verdict import Held
-from qlop.rules import unmanaged_guests
+from qlop.rules import approval_lapse, unmanaged_guests
 from qlop.rules.adoption import claim, release, renaming
 from qlop.rules.builder.decisions import Phase
 from qlop.rules.builder.plan_builder import PlanBuilder
@@ -147,7 +147,7 @@ def _attempt(builder: PlanBuilder) -> Plan:
     proposed = _propose(builder)
     _gate_changes(builder, proposed)
     cared = _care(builder, proposed)
-    return _describe(builder, proposed, cared)
+    return approval_lapse.described(inputs, _describe(builder, proposed, cared))
 
 
 @value_class

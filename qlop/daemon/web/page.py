@@ -2,7 +2,7 @@
 
 import asyncio
 import json
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
 from hashlib import sha256
 from pathlib import Path
@@ -27,7 +27,7 @@ from qlop.model.ids import OrderId, ServiceName
 from qlop.model.messages.command_error import CommandError
 from qlop.model.observed.usage import PERIODS
 from qlop.model.orders.orders import Approve, Head
-from qlop.model.plan.plan import TrippedFuse
+from qlop.model.plan.preview import Foresight
 from qlop.model.reading import Known, Unknown
 from qlop.model.status.guest_names import AmbiguousNameError
 from qlop.model.status.guest_record import GuestRecord, GuestRecords
@@ -40,6 +40,7 @@ from qlop.model.text.stops_all import STOPS_ALL
 from qlop.ports import PortError
 from qlop.reporting.descriptions.request import held_by
 from qlop.reporting.render import commit_report, event, history, plan
+from qlop.reporting.render.foresight import hold_document
 from qlop.reporting.render.offer import offer_document
 from qlop.reporting.render.page import answers, approvals, commits, guests, overview, services
 from qlop.reporting.render.page.labels import with_labels
@@ -233,14 +234,16 @@ class Page:
         return caller.name, form, view
 
     async def _fuses(self, request: web.Request) -> web.Response:
-        """Answer with the fuses that the approval of a dialog would trip. No order is stored."""
+        """Answer with the fuses and the hold that a dialog's approval would meet. No order is stored."""
         _, form, view = await self._confirmed(request)
         try:
-            fuses = await self._expected_fuses(form, view)
+            found = await self._foresight(form, view)
         except (ValueError, PortError) as error:
             raise web.HTTPConflict(text=view.local(line.printable(str(error)))) from None
+        fuses = found.expected_fuses
         rows = [{"message": fuse.message, "messages": held_by(fuse)} for fuse in fuses]
-        return _answer(view, fuses=rows, fingerprints=page_orders.fingerprints(fuses))
+        holds = [hold_document(held) for held in found.holds.values()]
+        return _answer(view, fuses=rows, fingerprints=page_orders.fingerprints(fuses), holds=holds)
 
     async def _drain(self, request: web.Request) -> web.Response:
         """Answer with the moves that a drain, or its end, would begin. No order is stored."""
@@ -251,10 +254,10 @@ class Page:
             raise web.HTTPConflict(text=view.local(line.printable(str(error)))) from None
         return _answer(view, lines=line.document(lines))
 
-    async def _expected_fuses(self, form: page_orders.Form, view: View) -> Sequence[TrippedFuse]:
+    async def _foresight(self, form: page_orders.Form, view: View) -> Foresight:
         assert view.status is not None, "a dialog is refused without a status"
         async with self._foreseeing:
-            return await asyncio.to_thread(page_orders.expected_fuses, form, view, view.status)
+            return await asyncio.to_thread(page_orders.foresight, form, view, view.status)
 
     async def _give(self, request: web.Request) -> web.Response:
         by, form, view = await self._confirmed(request)
@@ -264,7 +267,7 @@ class Page:
             if form.get("fuses") and form["kind"] in {"approve", "tonight"}:
                 (approval,) = orders
                 assert isinstance(approval, Approve), "these dialogs give one approval"
-                fuses = await self._expected_fuses(form, view)
+                fuses = (await self._foresight(form, view)).expected_fuses
                 orders = page_orders.passing_fuses(approval, form["fuses"], fuses)
             await self._control.give(orders)
         except CommandError as error:

@@ -37,7 +37,9 @@ from qlop.model.orders.orders import (
 )
 from qlop.model.orders.silence import given_with
 from qlop.model.orders.silence_targets import Target
+from qlop.model.plan import reach
 from qlop.model.plan.plan import Planned, TrippedFuse
+from qlop.model.plan.preview import Foresight
 from qlop.model.status.ordered_guests import known_in
 from qlop.model.status.outage import CLUSTER
 from qlop.model.status.renamed_guests import labels_of
@@ -132,8 +134,8 @@ def _restore(name: str, volume: str | None, control: Control, head: Head) -> Res
     return order
 
 
-def expected_fuses(form: Form, view: View, status: Status) -> Sequence[TrippedFuse]:
-    """Return the fuses that the approval of a dialog would trip. This plans, so it takes long.
+def foresight(form: Form, view: View, status: Status) -> Foresight:
+    """Return the fuses and the hold that the approval of a dialog would meet. This plans, so it takes long.
 
     Raises:
         ValueError: if the change no longer waits.
@@ -144,7 +146,7 @@ def expected_fuses(form: Form, view: View, status: Status) -> Sequence[TrippedFu
         since, until = tonight(view.now, status.local_zone)
     head = Head(id=OrderId(""), at=view.now, by="", reason="", until=until)
     approval = Approve(**head, action=approval_key(_request(form, status).action), since=since)
-    return view.foresight([approval]).expected_fuses
+    return view.foresight([approval])
 
 
 def fingerprints(fuses: Sequence[TrippedFuse]) -> str:
@@ -201,7 +203,9 @@ def _decision(form: Form, status: Status, head: Head) -> Approve:
         raise ValueError(f"Data may be lost. To confirm, type {name}.")
     is_standing = bool(backup_job.storage_in(found.action.subject))
     if form["kind"] == "approve":
-        return replace(approval, until=None) if is_standing else approval
+        if is_standing:
+            return replace(approval, until=None)
+        return replace(approval, lapses=reach.interrupts(found) or None)
     since, until = tonight(approval.at, status.local_zone)
     if form.get("since") != iso_text(since):
         raise ValueError("This time has passed. Close this dialog, and choose again.")

@@ -181,6 +181,11 @@ class NodeDrain:
         """Return whether guests have not arrived, and none of them can move now."""
         return {guest.state for guest in self.guests} == {MoveState.BLOCKED}
 
+    def is_queued(self, name: str) -> bool:
+        """Return whether a guest will move by itself, and another one is moving now."""
+        states = {guest.name: guest.state for guest in self.guests}
+        return states.get(name) is MoveState.WAITING and MoveState.MOVING in states.values()
+
 
 @value_class
 class MaintenanceStep:

@@ -303,6 +303,8 @@ class GuestsSeen:
     turns: tuple[Turn, ...] = field(default=(), repr=False)
     """The turns that have ended, or that only a task in PVE shows."""
     turn_stop: TurnStop | None = field(default=None, repr=False)
+    in_turn_at: Mapping[OrderId, datetime] | None = None
+    """The new ``History.in_turn_at``, None if it stays as it is."""
 
 
 CommitRecord = CommitActive | CommitDone
@@ -477,6 +479,8 @@ class History:
     """An order that confirmed missing guests before the gap was found. It does not close the
     gap."""
     is_gap_confirmed: bool = False
+    in_turn_at: Mapping[OrderId, datetime] = field(default_factory=dict)
+    """When the change of each approval for now has last waited only for its turn."""
     runs: tuple[Run, ...] = ()
     """When qlop was running, to measure times independently of the clock."""
     ended: Mapping[GuestName, Inflight] = field(default_factory=dict)

@@ -136,6 +136,8 @@ class Approve(BaseOrder):
     """``qlop maintain`` has approved a move for this drain. The approval ends with it."""
     returns_to: NodeName | None = None
     """The same for the way back, which ends when the node is drained again or its guests stay."""
+    lapses: bool | None = None
+    """It is for an interruption now, so it ends early if that is held for ``LAPSES_AFTER``."""
 
     @property
     def is_refusal(self) -> bool:
@@ -640,6 +642,8 @@ def approval_id(action: ActionId) -> str:
 
 APPROVED_FOR = timedelta(hours=24)
 """How long an approval lasts by default."""
+LAPSES_AFTER = timedelta(hours=1)
+"""The person who has approved an interruption for now no longer expects it then."""
 ACKNOWLEDGED_FOR = timedelta(hours=24)
 LOSS_ACKNOWLEDGED_FOR = timedelta(days=90)
 """For services that were removed from the manifests: their guests may be kept for weeks."""

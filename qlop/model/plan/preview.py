@@ -129,6 +129,12 @@ class Foresight:
     requests: tuple[Planned, ...] = ()
     fuses: tuple[TrippedFuse, ...] = ()
     expected_fuses: tuple[TrippedFuse, ...] = ()
+    approved: tuple[Planned, ...] = ()
+    """The requests with an unused approval. A person may give them another time."""
+    holds: Mapping[ActionId, Held] = field(default_factory=dict)
+    """What would still hold the changes of the new approvals."""
+    late: Mapping[ActionId, timedelta] = field(default_factory=dict)
+    """The new approvals that probably end before their turns do, with the time that they need."""
 
 
 # Describe what the adoption of a guest would change.

@@ -106,12 +106,12 @@ def with_only_offers(state: State, names: Sequence[str]) -> State:
     return replace(state, awaiting_approval=waiting)
 
 
-def with_coming(state: State, names: Sequence[str]) -> State:
+def with_coming(state: State, names: Sequence[str], *, has_times: bool = False) -> State:
     """Add the requests and fuses with these names that a plan prints before the daemon has them."""
     unknown = approving.unknown_names(state, names)
     if not unknown:
         return state
-    requests, fuses = approving.coming(state.foresee(()), unknown)
+    requests, fuses = approving.coming(state.foresee(()), unknown, has_times=has_times)
     known = {request.action for request in state.awaiting_approval}
     new = [request for request in requests if request.action not in known]
     return replace(

@@ -1,6 +1,6 @@
 """``qlop approve``: allow held actions."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from typing import Annotated
@@ -28,10 +28,11 @@ from qlop.model.orders.orders import (
     BreakGlass,
     Order,
 )
-from qlop.model.text.json_value import Plain
+from qlop.model.text.json_value import Plain, documents_in, iso_text
 from qlop.model.text.line import line
 from qlop.model.value_class import value_class
 from qlop.reporting import tty
+from qlop.reporting.descriptions.order import order_document
 
 FROM_FOR = timedelta(hours=1)
 """How long an approval with ``--from`` lasts by default. Other guests may have to go first."""
@@ -131,7 +132,9 @@ def approve(
 
     For example, `qlop approve web` allows the reboot that gives web more memory. The approval is
     valid for one attempt within a day. If the attempt fails, or the change is different by then,
-    qlop asks again. To take an approval back, use `qlop revoke`.
+    qlop asks again. It also does so if something holds an interruption for an hour, unless you give
+    a time, such as `--for 3h`. Waiting for its turn is no hold. To change the time of an approval,
+    approve it again. To take it back, use `qlop revoke`.
 
     The daemon first fetches the newest commit. The command shows each change that it approves,
     and asks if the fetch has brought a change that you can't have seen, or if a guest has several.
@@ -180,7 +183,9 @@ def give(
         end, begin or datetime.now(UTC), default=lasts
     )  # Refuse an invalid end first.
     review = approval_review.read(given)
-    state = approval_review.with_coming(approval_review.with_offers(review.state, names), names)
+    has_times = when != When(since=None, window=None, end=EndOptions())
+    state = approval_review.with_offers(review.state, names)
+    state = approval_review.with_coming(state, names, has_times=has_times)
     state = approval_review.with_only_offers(state, names)
     if only_undoes:
         state = approval_review.with_undoing_offers(state)
@@ -195,12 +200,16 @@ def give(
     until = order_options.end_of(end, begin or now, default=lasts)
     begin, until = (begin, until) if window is None else _opening(state.windows, window)
 
+    interrupting = {request.action for request in (*others, *beside) if request.interrupts}
+
     def approval(action: ActionId) -> Approve:
         head = order_options.head(given, default=APPROVED_FOR)
         head["at"], head["until"] = now, approving.end_of_approval(action, begin or now, until)
         if approving.is_standing(action) and end == EndOptions():
             head["until"] = None
-        return Approve(**head, action=action, since=begin)
+            return Approve(**head, action=action, since=begin)
+        lapses = action in interrupting and not has_times
+        return Approve(**head, action=action, since=begin, lapses=lapses or None)
 
     orders: list[Order] = []
     meant = _undoing_actions(state, names) if only_undoes else names
@@ -220,7 +229,8 @@ def give(
     for request in approval_review.also_approved(left_out, may_ask=may_ask):
         orders.append(approval(request.action))
 
-    fuses = _announced_fuses(state, orders) if chosen else []
+    foresight = state.foresee(orders) if chosen else {}
+    fuses = _announced_fuses(foresight)
     asks_about_fuse = bool(fuses) and not pass_fuse
     if asks_about_fuse and not may_ask:
         missing = "--pass-fuse" if names or yes else "--yes --pass-fuse"
@@ -229,14 +239,38 @@ def give(
 
     if begin is None:
         orders += [_acknowledgement(fuse, end, given) for fuse in fuses]
-    elif fuses or pass_fuse:
+    again = ["--from", since or iso_text(begin)] if begin else []
+    if has_times and (fuses or pass_fuse):
         orders = _passing(orders)
-    return order_options.give(orders, given, as_json=as_json)
+        again.append("--pass-fuse")
+    _show(order_options.deliver(orders, given), foresight, given, as_json=as_json)
+    for late_s in filter(None, documents_in([foresight.get("late_s")])):
+        terminal.show_note(approving.late_note(late_s, again))
+    return 0
 
 
-def _announced_fuses(state: State, orders: list[Order]) -> list[WaitingFuse]:
+def _show(
+    stored: Sequence[Order], foresight: Mapping[str, Plain], given: OrderOptions, *, as_json: bool
+) -> None:
+    """Print the orders, and what still holds the approved changes."""
+    holds = foresight.get("holds")
+    documents = [order_document(order) for order in stored]
+    notes = []
+    for order, document in zip(stored, documents, strict=True):
+        if isinstance(order, Approve) and isinstance(holds, dict):
+            for held in documents_in([holds.get(order.action)]):
+                document["held"] = dict(held)
+                notes.append(approving.hold_note(order, held))
+    if as_json:
+        terminal.show_json([*documents])
+    else:
+        order_options.show(stored, given, as_json=False)
+    terminal.show_on_stderr(map(line, notes))
+
+
+def _announced_fuses(foresight: Mapping[str, Plain]) -> list[WaitingFuse]:
     """Print and return the fuses that the orders would trip."""
-    fuses = fuses_in(state.foresee(orders).get("expected_fuses"))
+    fuses = fuses_in(foresight.get("expected_fuses"))
     for fuse in fuses:
         terminal.show_on_stderr(map(line, approving.fuse_notes(fuse)))
     return fuses

@@ -54,7 +54,7 @@ function wordsFor({ kind, target, approval, risk, night = state.site.tonight }) 
     ],
     refuse: [t("Refuse"), t("qlop does not make this change, and does not ask again for 30 days. Healing and backups continue. Files and software of the guest wait until you undo the change in the manifest.")],
     restore: [t("Restore"), t("qlop restores the guest, and starts it. Data that is newer than the backup is lost.")],
-    approve: [t("Approve now"), t("qlop makes this change as soon as possible. The approval is valid for one attempt within 24 hours.")],
+    approve: [t("Approve now"), t("qlop makes this change as soon as possible. The approval is valid for one attempt within 24 hours. If something holds an interruption for an hour, qlop asks again.")],
     restart: [t("Restart"), t("The guest is shut down and started again. Its users are disconnected meanwhile.")],
     suspend: [t("Suspend changes"), t("qlop does not change, start or heal this guest for the chosen time. The guest itself is not paused. Its backups go on while it runs. qlop makes its own once a day at most.")],
     silence: [t("Silence"), t("qlop sends no message about outages for the chosen time. They stay visible, and are sent if they last longer. Messages about backups and lost data are always sent.")],
@@ -137,6 +137,13 @@ function offeredBackup(offer) {
     <p><b>${t("Backup from {time}", { time: time(offer.taken_at) })}</b> (${ago(offer.taken_at)})</p>
     <p class="minor">${offer.volume}</p>
     ${offer.warnings.map((text) => html`<p class="text warn"><${Message} text=${text} /></p>`)}
+  </div>`;
+}
+
+function holdNote({ message, remedy }) {
+  return html`<div role="status">
+    <p class="text warn"><b>${t("This change is held, also with your approval.")}</b></p>
+    <p><${Message} text=${message} /> <${Message} text=${remedy} /></p>
   </div>`;
 }
 
@@ -232,6 +239,7 @@ export class OrderDialog extends Component {
         ${["drain", "undrain"].includes(kind) && html`<${DrainPreview} kind=${kind} target=${order.target} />`}
         ${seen?.content.guest && restartEffects(seen.content.guest)}
         ${kind === "silence" && !state.site.only_watches && html`<p>${t("qlop still starts and heals the guests that it manages. To stop that too, suspend the guest.")}</p>`}
+        ${foreseen?.holds?.map(holdNote)}
         ${foreseen?.fuses.length > 0 && fuseQuestion(foreseen)}
         ${kind === "refuse" && !approval.undo && approval.is_pending && html`<p class="text warn">${t("PVE has the new values already. Any restart applies them. So qlop alerts you instead of healing this guest by a restart.")}</p>`}
         ${kind === "accept" && html`<label>${t("For")}<select name="target">${order.subjects.map((one) => html`<option value=${one}>${shownName(one)}</option>`)}</select></label>`}

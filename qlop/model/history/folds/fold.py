@@ -5,7 +5,7 @@ change is made to its guest until its result is known.
 """
 
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from datetime import UTC, datetime
 from typing import assert_never
@@ -59,7 +59,7 @@ from qlop.model.history.records import (
 )
 from qlop.model.history.trial import TrialJudged
 from qlop.model.history.uptime import Heartbeat, Run, with_beat
-from qlop.model.ids import ActionId, GuestName, NodeName, ReplicaId, Upid, VmId
+from qlop.model.ids import ActionId, GuestName, NodeName, OrderId, ReplicaId, Upid, VmId
 from qlop.model.observed.last_known import (
     ALL_DISKS,
     KnownDisks,
@@ -144,6 +144,7 @@ class HistoryFold:
         self._gap: tuple[str, ...] = ()
         self._former_confirmation = ""
         self._gap_confirmed_at: datetime | None = None
+        self._in_turn_at: Mapping[OrderId, datetime] = {}
         self._runs: tuple[Run, ...] = ()
         self._protected: dict[ReplicaId, frozenset[str]] = {}
         self._history: History | None = None
@@ -262,6 +263,7 @@ class HistoryFold:
                 former_confirmation=self._former_confirmation,
                 is_gap_confirmed=self._gap_confirmed_at is not None,
                 gap_confirmed_at=self._gap_confirmed_at,
+                in_turn_at=self._in_turn_at,
                 runs=self._runs,
                 ended=dict(self._ended),
                 objects_in_flight=dict(self._objects.in_flight),
@@ -336,6 +338,8 @@ class HistoryFold:
         }
 
     def _see_nodes(self, record: GuestsSeen) -> None:
+        if record.in_turn_at is not None:
+            self._in_turn_at = record.in_turn_at
         if record.utc_schedules is not None:
             self._utc_schedules = frozenset(record.utc_schedules)
         if record.offline is not None:

@@ -123,7 +123,8 @@ class Consent:
             step = guest.vmid, action_name(action).word
             if self._covers(guest) and step not in self._approved:
                 head = order_options.head(self.given, default=APPROVED_FOR)
-                order_options.deliver([Approve(**head, action=action)], self.given)
+                approval = Approve(**head, action=action, lapses=self.order is not None)
+                order_options.deliver([approval], self.given)
                 self._approved.add(step)
                 self._unread[action] = time.monotonic() + REPEAT_S
         self._unread = {one: end for one, end in self._unread.items() if one in waiting}
