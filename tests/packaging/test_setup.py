@@ -9,7 +9,7 @@ import pytest
 
 SETUP = Path(__file__).parents[2] / "scripts" / "setup"
 NEEDED = {
-    "chromium": "chromium",
+    "chromium-headless-shell": "chromium-headless-shell",
     "haproxy": "haproxy",
     "keepalived": "keepalived",
     "socat": "socat",
@@ -95,7 +95,7 @@ def test_all_missing_packages_are_in_one_command(machine: Path) -> None:
     program(machine / "bin" / "sshd")
 
     assert set_up(machine, "--test").stderr.endswith(
-        "apt-get install chromium etcd-server socat lego pebble"
+        "apt-get install chromium-headless-shell etcd-server socat lego pebble"
         " curl git openssh-client prometheus prometheus-alertmanager ansible-core sudo"
         " man-db procps openssl rsync iputils-arping systemd postgresql bzip2 xz-utils mariadb-client zstd"
         " age fakeroot\n"

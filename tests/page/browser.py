@@ -12,6 +12,8 @@ from playwright.sync_api import Browser, ConsoleMessage, Page, Request, expect, 
 
 from tests.time_limits import TIMEOUT_S
 
+PROGRAM = "chromium-headless-shell"
+"""Chromium without its windows and menus. It needs a third less CPU time."""
 TIMEOUT_MS = TIMEOUT_S * 1000
 DESKTOP: dict[str, Any] = {"viewport": {"width": 1280, "height": 900}}
 PHONE: dict[str, Any] = {
@@ -20,8 +22,7 @@ PHONE: dict[str, Any] = {
     "has_touch": True,
 }
 _UNUSED_FEATURES = (
-    # Each window would render the hidden menus of its address bar, in a second of CPU.
-    "WebUIOmniboxPopup,WebUIOmniboxAimPopup,SpareRendererForSitePerProcess",
+    "SpareRendererForSitePerProcess",
     # This list replaces that of Playwright, which has these.
     "AimEnabled,AvoidUnnecessaryBeforeUnloadCheckSync,DestroyProfileOnBrowserClose,HttpsUpgrades",
     "HttpsFirstBalancedModeAutoEnable,LensOverlay,MediaRouter,NetworkTimeServiceQuerying",
@@ -42,8 +43,8 @@ _ARGUMENTS = (
 @contextlib.contextmanager
 def chromium() -> Iterator[Browser]:
     """Run the browser, without its sandbox, which works neither for root nor in a chroot."""
-    program = shutil.which("chromium")
-    assert program is not None, "Chromium is missing: apt-get install chromium"
+    program = shutil.which(PROGRAM)
+    assert program is not None, f"Chromium is missing: apt-get install {PROGRAM}"
     expect.set_options(timeout=TIMEOUT_MS)
     with sync_playwright() as driver:
         yield driver.chromium.launch(executable_path=program, args=_ARGUMENTS)

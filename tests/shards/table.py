@@ -48,8 +48,8 @@ SUITES = {
         "processes": ("upgrades/", "e2e/", "inherited/"),
     },
     GATE: {
-        **_IN_GATE_AND_ALL,
         "laws": ("laws/", "faults/"),
+        **_IN_GATE_AND_ALL,
     },
     ALL: {
         "stories": ("scenarios/",),
