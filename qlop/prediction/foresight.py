@@ -3,19 +3,18 @@
 The planner runs again with the approvals. So the fuse and the gates themselves give each answer.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
-from datetime import datetime, timedelta
+from datetime import timedelta
 
-from qlop.cycle.planner import planner
+from qlop.cycle.planner import later_input, nights, planner
 from qlop.model.action.action_id import action_name, approval_key
-from qlop.model.action.verb import Verb
-from qlop.model.desired.manifest_files import SINGLE_READ
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import ActionId, GuestName, OrderId
-from qlop.model.orders.active_orders import Orders, in_force, orders_of
-from qlop.model.orders.orders import APPROVED_FOR, Approve, Freeze, Order, Suspend
+from qlop.model.orders.active_orders import in_force, orders_of
+from qlop.model.orders.orders import APPROVED_FOR, Approve, Order
 from qlop.model.plan import reach, turn_order
+from qlop.model.plan.nights import Nights
 from qlop.model.plan.plan import Plan, PlanInput, Planned, PlannedObject, TrippedFuse
 from qlop.model.plan.preview import Foresight
 from qlop.model.verdict import Hold
@@ -23,8 +22,6 @@ from qlop.prediction import fuse_reach
 from qlop.rules import approval_lapse
 from qlop.rules.builder.approvals import is_used
 from qlop.rules.gates import later_approvals
-
-_SHORT_WRITES = frozenset({Verb.CONFIGURE, Verb.RESIZE, Verb.REGENERATE, Verb.ASSIGN_POOL})
 
 
 def foresee(inputs: PlanInput, orders: Sequence[Order]) -> Foresight:
@@ -34,10 +31,11 @@ def foresee(inputs: PlanInput, orders: Sequence[Order]) -> Foresight:
     """
     sent = {one.intended.action for one in inputs.history.all_in_flight}
     stored = approval_lapse.with_lapses(inputs.orders, inputs.history, inputs.now)
-    inputs = _after_short_waits(replace(inputs, orders=stored))
+    inputs = later_input.after_short_waits(replace(inputs, orders=stored))
     plan = planner.what_if(inputs)
-    requests = tuple(request for request in plan.awaiting_approval if request.id not in sent)
-    found = Foresight(requests=requests, fuses=plan.fuses)
+    shown = plan if orders else nights.foresee(inputs, plan, Nights()).shown_in(plan)
+    requests = tuple(request for request in shown.awaiting_approval if request.id not in sent)
+    found = Foresight(requests=requests, fuses=shown.fuses)
     if not orders:
         approved = _approved(inputs)
         return replace(found, expected_fuses=expected_fuses(inputs, plan), approved=approved)
@@ -119,7 +117,10 @@ def expected_fuses(inputs: PlanInput, plan: Plan) -> tuple[TrippedFuse, ...]:
 
 
 def _plan_with(orders: Sequence[Order], inputs: PlanInput) -> Plan:
-    given = _when_due(orders_of([*inputs.orders, *orders]), orders, inputs.now)
+    given = orders_of([*inputs.orders, *orders])
+    starts = [order.scheduled_at for order in orders if isinstance(order, Approve)]
+    if begin := max(filter(None, starts), default=None):
+        given = later_input.when_due(given, begin, inputs.now)
     return planner.what_if(replace(inputs, orders=given))
 
 
@@ -128,50 +129,4 @@ def _new_fuses(due: Plan, plan: Plan) -> tuple[TrippedFuse, ...]:
     known = {fuse.fingerprint for fuse in plan.fuses}
     return tuple(
         fuse for fuse in due.fuses if fuse.fingerprint not in known and not fuse.is_old_state
-    )
-
-
-def _when_due(orders: Orders, new: Iterable[Order], now: datetime) -> Orders:
-    """Return the orders as they will be when the ``new`` approvals for later begin."""
-    starts = [
-        order.scheduled_at for order in new if isinstance(order, Approve) and order.scheduled_at
-    ]
-    if not starts:
-        return orders
-    begin = max(starts)
-
-    def begun(order: Order) -> Order:
-        if isinstance(order, Approve) and order.scheduled_at and order.has_begun(begin):
-            return replace(order, since=now)
-        if isinstance(order, Freeze | Suspend):
-            return replace(order, since=None)
-        return order
-
-    return orders_of(map(begun, in_force(orders, begin)))
-
-
-def _after_short_waits(inputs: PlanInput) -> PlanInput:
-    """Return the data of a cycle without the waits that follow a push.
-
-    A removal counts only after some minutes, and a guest has no request while qlop writes to it.
-    """
-    inflight = inputs.history.inflight
-    writing = {
-        name: one.intended.vmid
-        for name, one in inflight.items()
-        if one.intended.verb in _SHORT_WRITES and one.intended.impact <= Impact.HOT
-    }
-    inputs = replace(inputs, reads=SINGLE_READ)
-    if not writing:
-        return inputs
-    others = {name: one for name, one in inflight.items() if name not in writing}
-    tasks = tuple(
-        task
-        for task in inputs.observed.tasks
-        if task.exit_status or task.user != inputs.caller or task.vmid not in writing.values()
-    )
-    return replace(
-        inputs,
-        history=replace(inputs.history, inflight=others),
-        observed=replace(inputs.observed, tasks=tasks),
     )

@@ -5,11 +5,13 @@ be unknown.
 """
 
 from collections.abc import Mapping, Sequence
+from datetime import datetime
 from typing import Protocol
 
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import ActionId, ServiceName
 from qlop.model.text.json_value import Plain, documents_in, json_value, texts_in
+from qlop.model.times.windows import Span
 from qlop.model.value_class import value_class
 
 
@@ -37,6 +39,8 @@ class Request:
     """It mounts a disk that a person may have unmounted."""
     needs_force: bool
     needs_own_answer: bool
+    opening: Span | None = None
+    """The time for which it is foreseen."""
 
     def has_impact(self, impact: Impact) -> bool:
         """Return whether the change has exactly this impact."""
@@ -62,6 +66,8 @@ class WaitingFuse:
     actions: frozenset[ActionId]
     services: frozenset[ServiceName]
     """The services that were removed from the manifests."""
+    opening: Span | None = None
+    """The time for which it is foreseen."""
 
 
 class Waiting(Protocol):
@@ -110,6 +116,7 @@ def _request(document: Mapping[str, Plain]) -> Request:
         remounts=bool(document.get("remounts")),
         needs_force=bool(document.get("needs_force")),
         needs_own_answer=bool(document.get("needs_own_answer")),
+        opening=_opening(document),
     )
 
 
@@ -119,4 +126,13 @@ def _fuse(document: Mapping[str, Plain]) -> WaitingFuse:
         message=str(document.get("message", "")),
         actions=frozenset(map(ActionId, texts_in(document.get("actions")))),
         services=frozenset(map(ServiceName, texts_in(document.get("services")))),
+        opening=_opening(document),
     )
+
+
+def _opening(document: Mapping[str, Plain]) -> Span | None:
+    opening = document.get("opening")
+    if not isinstance(opening, Mapping):
+        return None
+    since, until = str(opening["since"]), str(opening["until"])
+    return datetime.fromisoformat(since), datetime.fromisoformat(until)

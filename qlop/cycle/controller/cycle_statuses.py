@@ -12,10 +12,12 @@ from qlop.cycle.controller.manifests.active import ActiveManifests
 from qlop.cycle.controller.orders import states
 from qlop.cycle.controller.status import cycle_warnings, status, working
 from qlop.cycle.controller.status.cycle_status import StatusBuilder
+from qlop.cycle.planner.nights import foresee
 from qlop.model.bugs import Hides, contained, judgement
 from qlop.model.ids import CycleId
 from qlop.model.messages.finding import Finding
 from qlop.model.plan import missing_zone
+from qlop.model.plan.nights import Nights
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.status.fleet_report import COMMIT_WAITING, NO_COMMIT_YET, NOT_FETCHED
 from qlop.model.status.green_words import unknown_where_unproven
@@ -84,9 +86,14 @@ class CycleStatuses:
     ) -> Status:
         """Return the status of the plan, with what the parts of the daemon know."""
         progress = daemon.executor.progress if daemon.executor is not None else {}
+        nights = daemon.last_status.nights if daemon.last_status is not None else Nights()
+        if not is_same_plan:
+            before, nights = nights, Nights()
+            with contained(judgement("the changes that wait for a window")):
+                nights = foresee(inputs, plan, before)
         report = self._builder.build(
             inputs,
-            plan,
+            nights.shown_in(plan),
             daemon.cycle,
             active,
             last=daemon.last_status,
@@ -99,6 +106,7 @@ class CycleStatuses:
             stalled = self.lease_obstacle() or stalled
         report = replace(
             daemon.features.added_to(report, inputs, plan),
+            nights=nights,
             acting=daemon.executor is not None,
             stalled=daemon.file_error or stalled,
         )

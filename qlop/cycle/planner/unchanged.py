@@ -46,6 +46,7 @@ _work = _all_but(
     "awaiting_approval",
     "offers",
     "fuses",
+    "in_windows",
     "access",
     "built_at",
     "stray_changes",

@@ -73,7 +73,7 @@ def _status(view: View, _: str) -> list[Line]:
 
 
 def _plan(view: View, _: str) -> list[Line]:
-    return plan.plan_lines(_shown_plan(view))
+    return plan.lines_with_nights(_shown_plan(view), view.status)
 
 
 def _explain(view: View, name: str) -> list[Line]:

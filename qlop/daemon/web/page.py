@@ -412,7 +412,9 @@ def _plan(view: View, situation: Situation, _: Mapping[str, str]) -> Fields:
 def _plan_lines(view: View) -> list[line.Line]:
     if bug_query.cycles_fail(view):
         return [line.line(line.Span(f"{STOPS_ALL}.", line.Tone.BAD))]
-    return labelled(plan.plan_lines(view.plan), view.labels) if view.plan is not None else []
+    return (
+        labelled(plan.lines_with_nights(view.plan, view.status), view.labels) if view.plan else []
+    )
 
 
 def _events(view: View, situation: Situation, query: Mapping[str, str]) -> Fields:

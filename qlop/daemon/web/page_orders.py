@@ -38,7 +38,7 @@ from qlop.model.orders.orders import (
 from qlop.model.orders.silence import given_with
 from qlop.model.orders.silence_targets import Target
 from qlop.model.plan import reach
-from qlop.model.plan.plan import Planned, TrippedFuse
+from qlop.model.plan.plan import Planned, TrippedFuse, opening_of
 from qlop.model.plan.preview import Foresight
 from qlop.model.status.ordered_guests import known_in
 from qlop.model.status.outage import CLUSTER
@@ -75,6 +75,8 @@ def orders_of(
     match form.get("kind"):
         case "approve" | "tonight" | "refuse":
             return [_decision(form, status, head(now + APPROVED_FOR))]
+        case "fuse":
+            return [_answer_for_night(target, status, head(None))]
         case "restore":
             return [_restore(target, form.get("volume"), control, head(now + RESTORE_WITHIN))]
         case "restart":
@@ -144,6 +146,8 @@ def foresight(form: Form, view: View, status: Status) -> Foresight:
     since, until = None, view.now + APPROVED_FOR
     if form.get("kind") == "tonight":
         since, until = tonight(view.now, status.local_zone)
+    if opening := opening_of(_request(form, status)):
+        since, until = opening.since, opening.until
     head = Head(id=OrderId(""), at=view.now, by="", reason="", until=until)
     approval = Approve(**head, action=approval_key(_request(form, status).action), since=since)
     return view.foresight([approval])
@@ -183,6 +187,14 @@ def _acknowledgement(fuse: TrippedFuse, approval: Approve) -> Acknowledge:
     )
 
 
+def _answer_for_night(fingerprint: str, status: Status, head: Head) -> Acknowledge:
+    for fuse in status.fuses:
+        if fuse.fingerprint == fingerprint and fuse.opening and not fuse.services:
+            answer = Acknowledge(**head, fuse=fingerprint, actions=fuse.actions)
+            return replace(answer, until=fuse.opening.until)
+    raise ValueError("These changes are different now, or their time has begun. Reload the page.")
+
+
 def _request(form: Form, status: Status) -> Planned:
     for planned in (*status.awaiting_approval, *filter(undoes_change_by_hand, status.offers)):
         if approval_key(planned.action) == form.get("target"):
@@ -202,6 +214,8 @@ def _decision(form: Form, status: Status, head: Head) -> Approve:
     if found.impact is Impact.DATA_LOSS and form.get("confirmation") != name:
         raise ValueError(f"Data may be lost. To confirm, type {name}.")
     is_standing = bool(backup_job.storage_in(found.action.subject))
+    if opening := opening_of(found):
+        return replace(approval, since=opening.since, until=opening.until)
     if form["kind"] == "approve":
         if is_standing:
             return replace(approval, until=None)

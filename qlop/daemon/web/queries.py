@@ -69,7 +69,8 @@ def _labels(view: View) -> Answer:
 def _plan(view: View) -> Answer:
     if view.plan is None:
         raise explain_query.no_plan(view)
-    return plan.plan_document(view.plan), labelled(plan.plan_lines(view.plan), view.labels)
+    lines = plan.lines_with_nights(view.plan, view.status)
+    return plan.plan_document(view.plan), labelled(lines, view.labels)
 
 
 def _events(view: View) -> Answer:

@@ -51,6 +51,7 @@ from qlop.model.plan.keeping import Keeping, Writing
 from qlop.model.plan.questions import Questions
 from qlop.model.reading import Known
 from qlop.model.secrets.secret import SecretRef
+from qlop.model.times.windows import Opening
 from qlop.model.value_class import value_class
 from qlop.model.verdict import Hold, SubjectVerdict
 
@@ -88,6 +89,8 @@ class PlanInput:
     """The secrets whose values are not available, with the reason."""
     cluster_ahead: timedelta = timedelta()
     """How far the cluster's clock is ahead of ``now``. 0 if the clocks agree."""
+    windows_ahead: timedelta = timedelta()
+    """Only for a foresight: maintenance windows are as they will be after this time."""
     runs_load_tests: bool = False
     """Only the daemon runs load tests. Commands hold the changes that wait for a test."""
     reads: ManifestReads = SINGLE_READ
@@ -275,6 +278,8 @@ class PlannedAction(ProposedAction):
     """The action writes a file in the same step as the one in ``after``."""
     around: EditAround | None = field(default=None, repr=False)
     """The edit that this request would undo."""
+    opening: Opening | None = field(default=None, repr=False)
+    """The request is foreseen for this time, and so is its approval."""
 
     @property
     def disruption(self) -> Disruption | None:
@@ -362,6 +367,8 @@ class TrippedFuse:
     """The fuse has tripped because qlop went back in time, and not for a number of guests."""
     not_back: tuple[GuestName, ...] = ()
     """The guest that did not come back from its turn, if that is the reason."""
+    opening: Opening | None = field(default=None, repr=False)
+    """The fuse holds nothing yet. It is foreseen for this time, and its answer lasts as long."""
 
 
 @value_class
@@ -411,6 +418,8 @@ class Plan:
     offers: tuple[Planned, ...] = field(default=(), repr=False)
     """Actions that a person may approve by their id, or a reboot by its guest. Nothing waits for them."""
     fuses: tuple[TrippedFuse, ...] = ()
+    in_windows: frozenset[GuestName] = field(default=frozenset(), repr=False)
+    """The guests with a change that needs a maintenance window, open or not."""
     journal_notes: tuple[Notice, ...] = ()
     """Other records for the journal."""
     ended_orders: Mapping[OrderId, str] = field(default_factory=dict, repr=False)
@@ -460,3 +469,8 @@ class Plan:
 def losing_data(requests: Iterable[Planned]) -> set[str]:
     """Return the subjects with a request that loses data. They share no command with others."""
     return {planned.action.subject for planned in requests if planned.impact is Impact.DATA_LOSS}
+
+
+def opening_of(request: Planned) -> Opening | None:
+    """Return the time for which a request is foreseen, None if it is about the present."""
+    return request.opening if isinstance(request, PlannedAction) else None

@@ -16,6 +16,7 @@ from qlop.model.messages.labels import NO_LABELS, Labels
 from qlop.model.outcomes.key_outcome import KeyOutcome
 from qlop.model.plan.key_change import KeyChange
 from qlop.model.plan.needed_privilege import NeededPrivilege
+from qlop.model.plan.nights import ScheduledChange
 from qlop.model.plan.plan import Change, Plan, Planned, TrippedFuse
 from qlop.model.value_class import value_class
 from qlop.model.verdict import Held, SubjectVerdict, held_in
@@ -96,6 +97,8 @@ class Preview:
     later_is_whole: bool = True
     expected_fuses: tuple[TrippedFuse, ...] = ()
     """The fuses that would trip if all requests of the plan were approved."""
+    schedule: tuple[ScheduledChange, ...] = field(default=(), repr=False)
+    """The changes that wait for a time. ``plan`` includes their questions."""
     labels: Labels = NO_LABELS
     findings: tuple[Finding, ...] = ()
     problem: str = ""

@@ -211,6 +211,8 @@ class Problem:
     snapshot: TimedSnapshot | None = None
     order: OrderId | None = None
     """The order that the remedy ends."""
+    fuse: str = ""
+    """The fingerprint of a foreseen fuse, for the button of the page."""
     batch: Batch | None = None
     """People get one item for all orders with the same one."""
 

@@ -47,6 +47,7 @@ from qlop.model.observed.usage import Usage
 from qlop.model.orders.orders import Order, Silence
 from qlop.model.orders.timed_snapshot import TimedSnapshot
 from qlop.model.plan.keeping import Keeping
+from qlop.model.plan.nights import Nights
 from qlop.model.plan.plan import Planned, TrippedFuse
 from qlop.model.plan.start_advice import StartAdvice
 from qlop.model.status.event import Event, EventKind
@@ -279,6 +280,8 @@ class Status:
     offers: tuple[Planned, ...] = field(default=(), repr=False)
     fuses: tuple[TrippedFuse, ...] = ()
     """Changes to many guests at once, held until somebody acknowledges them."""
+    nights: Nights = field(default=Nights(), repr=False)
+    """The changes that wait for a time. The requests and the fuses above include their questions."""
     windows: tuple[Opening, ...] = ()
     """When the named windows of the cluster are open. Approvals can refer to them."""
     unknown: tuple[Unmanaged, ...] = ()

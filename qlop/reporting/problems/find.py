@@ -109,6 +109,7 @@ def _add_facts(found: _Found, status: Status, now: datetime) -> None:
         found.add("the broken protections", lambda: protections.problems(status), Hides.OUTAGES)
         found.add("the clocks of nodes", lambda: nodes.wrong_clocks(status))
         found.add("the fuses", lambda: requests.fuses(status))
+        found.add("the schedule", lambda: requests.schedule(status))
     found.add("the errors of manifests", lambda: own_work.findings(status, Severity.ERROR))
     if status.is_read:
         found.add("whether qlop can make changes", lambda: own_work.stall(status))

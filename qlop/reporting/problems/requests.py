@@ -36,6 +36,7 @@ from qlop.model.units import format_span
 from qlop.model.verdict import Act, Hold, held_in, is_held_by_bug
 from qlop.reporting.descriptions import by_hand
 from qlop.reporting.descriptions.action import action_text, summary_and_reason
+from qlop.reporting.descriptions.nights import schedule_texts, span_text
 from qlop.reporting.descriptions.request import (
     approval_details,
     held_by,
@@ -66,16 +67,30 @@ def fuses(status: Status) -> Problems:
         for guest in fuse.not_back:
             title = f"Changes have stopped, because {guest} did not come back."
             advice = "If the change is the cause, revert it. To go on"
+        lead = f"{span_text(fuse.opening)}: " if fuse.opening else ""
         yield Problem(
             key=f"fuse/{fuse.fingerprint}",
             code="fuse",
             proof=Proof.CLUSTER,
             title=title,
-            message=f"{fuse.message} {short('; '.join(held_by(fuse)), FUSE_LENGTH_MAX)}".strip(),
+            message=f"{lead}{fuse.message} {short('; '.join(held_by(fuse)), FUSE_LENGTH_MAX)}".strip(),
             remedy=Remedy(f"{advice}, run ", approve, "."),
             topic=Topic.APPROVALS,
             delay=Delay.SHORT,
             is_request=True,
+            fuse=fuse.fingerprint if fuse.opening and not fuse.services else "",
+        )
+
+
+def schedule(status: Status) -> Problems:
+    """Yield the order of the changes at each opening."""
+    for opening, text in schedule_texts(status.nights.changes):
+        yield Problem(
+            key=f"schedule/{opening.name}/{opening.until.isoformat()}",
+            code="schedule",
+            need=Need.INTENDED,
+            proof=Proof.CLUSTER,
+            message=text,
         )
 
 

@@ -30,6 +30,7 @@ from qlop.model.messages.shared_cause import SharedCause, shared_causes
 from qlop.model.orders.orders import approval_id
 from qlop.model.outcomes.key_outcome import KeyOutcome
 from qlop.model.plan import change_text
+from qlop.model.plan.nights import Nights, ScheduledChange
 from qlop.model.plan.plan import (
     NOTES,
     Plan,
@@ -37,8 +38,10 @@ from qlop.model.plan.plan import (
     PlannedAction,
     PlannedObject,
     TrippedFuse,
+    opening_of,
 )
 from qlop.model.status.needs import Need, need_of
+from qlop.model.status.status import Status
 from qlop.model.text.json_value import Document, json_value
 from qlop.model.text.line import Line, Span, Tone, line, plain
 from qlop.model.units import counted
@@ -54,6 +57,7 @@ from qlop.model.verdict import (
 )
 from qlop.reporting.descriptions import own_lines
 from qlop.reporting.descriptions.action import action_text
+from qlop.reporting.descriptions.nights import fuse_text, schedule_texts
 from qlop.reporting.descriptions.request import (
     IMPACT_TONES,
     IMPACT_WORDS,
@@ -98,6 +102,7 @@ def plan_lines(
     later: Sequence[Planned] = (),
     outcomes: Sequence[KeyOutcome] = (),
     expected_fuses: Sequence[TrippedFuse] = (),
+    schedule: Sequence[ScheduledChange] = (),
 ) -> list[Line]:
     """Return the whole plan. Guests are in the order of their first actions."""
     lines: list[Line] = []
@@ -125,6 +130,8 @@ def plan_lines(
         if some := [one for one in held if NEED_WORDS[need_of(one[1])][0] == word]:
             title = line(Span(f"{word.capitalize()}:", Tone.STRONG))
             lines += [title, *_held_lines(some, plan), line()]
+    for _, text in schedule_texts(schedule):
+        lines += [line(Span("Schedule: ", Tone.STRONG), text), line()]
     if shown := beyond_plan(outcomes):
         lines += [*outcome_lines(shown), line()]
     if plan.drains:
@@ -134,6 +141,12 @@ def plan_lines(
     if plan.findings:
         lines += [*findings_lines(plan.findings), line()]
     return [*lines, summary_line(plan, later, outcomes)]
+
+
+def lines_with_nights(plan: Plan, status: Status | None) -> list[Line]:
+    """Return the plan of a cycle, with what its status foresees."""
+    nights = status.nights if status is not None else Nights()
+    return plan_lines(nights.shown_in(plan), schedule=nights.changes)
 
 
 def _remark_lines(plan: Plan) -> list[Line]:
@@ -284,8 +297,7 @@ def fuse_lines(fuses: Iterable[TrippedFuse]) -> list[Line]:
     """Return each tripped fuse: what it holds, and the command that allows it."""
     lines: list[Line] = []
     for fuse in fuses:
-        rest = "To go on" if fuse.not_back else "Nothing is changed until"
-        text = f"{fuse.message} {rest}: `qlop approve {fuse.fingerprint}`"
+        text = f"{fuse_text(fuse)} `qlop approve {fuse.fingerprint}`"
         lines.append(line(Span("Fuse: ", Tone.BAD), text))
         lines += [line(f"  {held}") for held in held_by(fuse)]
     return lines
@@ -372,6 +384,7 @@ def approval_document(planned: Planned) -> Document:
         **({"needs_force": True} if _needs_force(planned) else {}),
         **({"needs_own_answer": True} if needs_own_answer(planned) else {}),
         **({"guest": planned.around.guest} if planned.around else {}),
+        **({"opening": json_value(opening)} if (opening := opening_of(planned)) else {}),
         "text": [*plain(_approved_lines(planned)).splitlines()],
         **({"hints": [*planned.hints]} if planned.hints else {}),
         **(

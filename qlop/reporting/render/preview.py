@@ -34,7 +34,9 @@ def preview_lines(preview: Preview) -> list[Line]:
     findings = [finding for finding in preview.findings if finding not in plan.findings]
     if any(finding.severity is Severity.ERROR for finding in findings):
         return findings_lines(findings)  # The plan is that of the last valid manifests.
-    *body, summary = plan_lines(plan, preview.later, preview.outcomes, preview.expected_fuses)
+    *body, summary = plan_lines(
+        plan, preview.later, preview.outcomes, preview.expected_fuses, preview.schedule
+    )
     body += failure_warnings(preview.node_failures)
     later = lookahead_lines(plan, preview.later, whole=preview.later_is_whole)
     removals = [
@@ -74,6 +76,7 @@ def preview_document(preview: Preview) -> Document:
         "refusal": _refusal(preview),
         "changed_keys": json_value(preview.changed_keys),
         "expected_fuses": json_value(preview.expected_fuses),
+        "schedule": json_value(preview.schedule),
         "outcomes": json_value(preview.outcomes),
         "error": preview.problem,
         "errors": [*preview_errors(preview)],

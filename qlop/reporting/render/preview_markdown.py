@@ -27,6 +27,7 @@ from qlop.model.times.local_time import with_local_times
 from qlop.model.units import counted
 from qlop.model.verdict import Hold, SubjectVerdict, held_in
 from qlop.reporting.descriptions.action import planned_text
+from qlop.reporting.descriptions.nights import fuse_text, schedule_texts
 from qlop.reporting.descriptions.request import IMPACT_WORDS, answered_alone, devices_of
 from qlop.reporting.render.changed_keys import key_markdown
 from qlop.reporting.render.finding import once_each
@@ -114,9 +115,11 @@ def _plan(preview: Preview, plan: Plan) -> list[str]:
         lines += [f"**{title}:** {escaped(text)}", ""]
     for fuse in plan.fuses:
         command = f"`qlop approve {fuse.fingerprint}`"
-        lines += [f"**Fuse:** {escaped(fuse.message)} Nothing is changed until: {command}", ""]
+        lines += [f"**Fuse:** {escaped(fuse_text(fuse))} {command}", ""]
     for fuse in preview.expected_fuses:
         lines += [f"**Fuse:** {escaped(expected_fuse_text(fuse))}", ""]
+    for _, text in schedule_texts(preview.schedule):
+        lines += [f"**Schedule:** {escaped(text)}", ""]
     verdicts = [one for one in plan.all_verdicts if not _is_detail(one, found)]
     lines += _held_lines(plan, (one for one in verdicts if one.subject not in found.earlier_holds))
     earlier = _held_lines(plan, (one for one in verdicts if one.subject in found.earlier_holds))

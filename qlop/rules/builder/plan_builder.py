@@ -93,6 +93,7 @@ class PlanBuilder(Decisions):
         """New evidence that the journal is incomplete."""
         self.gap_confirmed_by = ""
         self._windows: dict[tuple[Window, ...], tuple[bool, datetime | None]] = {}
+        self.in_windows: set[GuestName] = set()
         self.orphans: set[GuestName] = set()
         """Managed guests without a manifest, including replaced ones."""
         self.removed: set[GuestName] = set()
@@ -211,7 +212,8 @@ class PlanBuilder(Decisions):
         found = self._windows.get(windows)
         if found is None:
             blackouts = self.inputs.desired.cluster.policy.blackouts
-            now, ahead = self.inputs.cluster_now, self.inputs.cluster_ahead
+            ahead = self.inputs.cluster_ahead + self.inputs.windows_ahead
+            now = self.inputs.now + ahead
             change = next_change(windows, blackouts, now)
             change = change - ahead if change is not None else None
             found = is_open(windows, blackouts, now), change
@@ -269,6 +271,7 @@ class PlanBuilder(Decisions):
             keeping=self.keeping,
             edits_around=tuple(self.edits_around),
             fuses=tuple(self.fuses),
+            in_windows=frozenset(self.in_windows),
             journal_notes=tuple(self.journal_notes),
             seen=self.seen,
             awaits_manifests=self.awaits_manifests,

@@ -240,6 +240,7 @@ def is_allowed_now(
     ):
         return True
     if mode is ChangeMode.WINDOW:
+        builder.in_windows.add(want.name)
         return builder.window(want.windows)[0]
     inputs = builder.inputs
     return approvals.is_approved(builder.orders, inputs.history, step.action, inputs.now)

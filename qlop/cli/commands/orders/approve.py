@@ -16,6 +16,7 @@ from qlop.cli.printing.terminal import CommandError
 from qlop.cycle.command_rules import approving, undoing
 from qlop.cycle.command_rules.waiting import WaitingFuse, fuses_in
 from qlop.model.ids import ActionId
+from qlop.model.orders import limits
 from qlop.model.orders.orders import (
     ACKNOWLEDGED_FOR,
     APPROVED_FOR,
@@ -201,9 +202,13 @@ def give(
     begin, until = (begin, until) if window is None else _opening(state.windows, window)
 
     interrupting = {request.action for request in (*others, *beside) if request.interrupts}
+    openings = {request.action: request.opening for request in (*others, *beside)}
 
     def approval(action: ActionId) -> Approve:
         head = order_options.head(given, default=APPROVED_FOR)
+        if (opening := openings.get(action)) and not has_times:
+            head["at"], head["until"] = now, opening[1]
+            return Approve(**head, action=action, since=opening[0])
         head["at"], head["until"] = now, approving.end_of_approval(action, begin or now, until)
         if approving.is_standing(action) and end == EndOptions():
             head["until"] = None
@@ -240,7 +245,7 @@ def give(
     if begin is None:
         orders += [_acknowledgement(fuse, end, given) for fuse in fuses]
     again = ["--from", since or iso_text(begin)] if begin else []
-    if has_times and (fuses or pass_fuse):
+    if (has_times or limits.unconfirmed_for_later(orders)) and (fuses or pass_fuse):
         orders = _passing(orders)
         again.append("--pass-fuse")
     _show(order_options.deliver(orders, given), foresight, given, as_json=as_json)
@@ -356,8 +361,11 @@ def _meant(state: State, typed: str) -> str:
 
 def _acknowledgement(fuse: WaitingFuse, end: EndOptions, given: OrderOptions) -> Acknowledge:
     default = LOSS_ACKNOWLEDGED_FOR if fuse.services else ACKNOWLEDGED_FOR
+    head = order_options.head(given, end, default=default)
+    if fuse.opening and not fuse.services and end == EndOptions():
+        _, head["until"] = fuse.opening
     return Acknowledge(
-        **order_options.head(given, end, default=default),
+        **head,
         fuse=fuse.fingerprint,
         actions=fuse.actions,
         services=fuse.services,

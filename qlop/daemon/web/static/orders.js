@@ -46,6 +46,7 @@ function wordsFor({ kind, target, approval, risk, night = state.site.tonight }) 
     return [t("End {count} orders", { count: target.split(" ").length }), t("The orders end now. An action that has started continues.")];
   }
   if (risk === "stays-off" && target.startsWith("node/")) return [t("Accept risk"), staysOffText(target.slice("node/".length))];
+  if (approval?.is_foreseen && kind === "approve") return wordsFor({ kind: "fuse", target });
   const [since, until] = night;
   return {
     tonight: [
@@ -55,6 +56,7 @@ function wordsFor({ kind, target, approval, risk, night = state.site.tonight }) 
     refuse: [t("Refuse"), t("qlop does not make this change, and does not ask again for 30 days. Healing and backups continue. Files and software of the guest wait until you undo the change in the manifest.")],
     restore: [t("Restore"), t("qlop restores the guest, and starts it. Data that is newer than the backup is lost.")],
     approve: [t("Approve now"), t("qlop makes this change as soon as possible. The approval is valid for one attempt within 24 hours. If something holds an interruption for an hour, qlop asks again.")],
+    fuse: [t("Approve for that time"), t("qlop makes exactly these changes at that time. Nothing begins earlier.")],
     restart: [t("Restart"), t("The guest is shut down and started again. Its users are disconnected meanwhile.")],
     suspend: [t("Suspend changes"), t("qlop does not change, start or heal this guest for the chosen time. The guest itself is not paused. Its backups go on while it runs. qlop makes its own once a day at most.")],
     silence: [t("Silence"), t("qlop sends no message about outages for the chosen time. They stay visible, and are sent if they last longer. Messages about backups and lost data are always sent.")],
@@ -95,7 +97,7 @@ export function approvalButtons(approval) {
   return html`
     <span class="buttons">
       ${approval.may_keep && html`<${KeepButton} name=${approval.subject} />`}
-      ${["approve", "tonight", "refuse"].map((kind) => html`<${OrderButton} kind=${kind} target=${approval.action}
+      ${["approve", ...(approval.is_foreseen ? [] : ["tonight"]), "refuse"].map((kind) => html`<${OrderButton} kind=${kind} target=${approval.action}
         name=${approval.subject} approval=${approval} night=${state.site.tonight} />`)}
       ${!state.caller.may_order && !approval.undo && html`<code>qlop approve ${approval.id}</code>`}
     </span>
@@ -235,6 +237,7 @@ export class OrderDialog extends Component {
         <h2 id="order">${order.choices ? label : `${label}: ${shownName(name)}`}</h2>
         ${approval && (approval.undo && kind === "refuse" ? changeByHand(approval) : change(approval))}
         ${kind === "restore" && offeredBackup(offer)}
+        ${order.text && html`<p><${Message} text=${order.text} /></p>`}
         <p>${effect}</p>
         ${["drain", "undrain"].includes(kind) && html`<${DrainPreview} kind=${kind} target=${order.target} />`}
         ${seen?.content.guest && restartEffects(seen.content.guest)}

@@ -114,6 +114,7 @@ function topicOf(topic) {
   const word = {
     "not-checked": t("Not checked"),
     fuse: t("Fuse"),
+    schedule: t("Schedule"),
     survive: t("If its node dies"),
     spare: t("No room for a failure"),
     unreadable: t("Could not be read"),
@@ -139,7 +140,7 @@ function topicOf(topic) {
 }
 
 export function note(fields, name = "", isUrgent = false, answers = []) {
-  const { topic, hold, message, remedy, steps, order, snapshot, risk, subjects, isNamed, changed = [] } = fields;
+  const { topic, hold, message, remedy, steps, order, snapshot, risk, fuse, subjects, isNamed, changed = [] } = fields;
   const hasButton = (order || snapshot) && state.caller.may_order;
   const ordered = order && subjects.length ? subjects.slice(0, NAMES_SHOWN).map(shownName).join(", ") + (subjects.length > NAMES_SHOWN ? ", …" : "") : shownName(name);
   const advice = (text, index) => html`<${Remedy} text=${text} isMinor=${!isUrgent || index > 0} />`;
@@ -152,6 +153,7 @@ export function note(fields, name = "", isUrgent = false, answers = []) {
     </div>
     <${SnapshotButtons} target=${snapshot} />
     ${order && html`<${OrderButton} kind="revoke" target=${order} name=${`${ordered} ${message}`.trim()} />`}
+    ${fuse && html`<${OrderButton} kind="fuse" target=${fuse} text=${message} />`}
     ${changed.map((guest) => html`<${KeepButton} name=${guest} isNamed=${changed.length > 1} />`)}
     ${risk && html`<${OrderButton} kind="accept" target=${subjects[0]} risk=${risk} subjects=${subjects} total=${fields.subjects_total} name=${message} />`}
   </div>`;

@@ -22,7 +22,7 @@ from qlop.model.messages.shared_cause import SharedCause, shared_causes
 from qlop.model.orders.orders import Approve, Order, approval_id, kind_of
 from qlop.model.plan import reach
 from qlop.model.plan.change_text import of_step
-from qlop.model.plan.plan import Planned, PlannedAction
+from qlop.model.plan.plan import Planned, PlannedAction, opening_of
 from qlop.model.status.status import Status
 from qlop.reporting.descriptions.action import action_text
 from qlop.reporting.descriptions.order import labelled_text, with_end
@@ -139,6 +139,7 @@ def _approval(planned: Planned, commit: Commit | None, labels: Labels) -> Fields
         "may_keep": bool(planned.around.way.keys) if planned.around else is_by_hand,
         "loses_data": planned.impact is Impact.DATA_LOSS,
         "undo": _undo_cost(planned) if is_by_hand else None,
+        "is_foreseen": opening_of(planned) is not None,
         "is_pending": _is_pending(planned),
         "changes": _changes(planned),
         "commit": commit and (commit.short_id, commit.author, commit.subject),

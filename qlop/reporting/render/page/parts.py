@@ -201,6 +201,7 @@ def _note(note: Note, row: Row, shown: Sequence[str]) -> Fields:
         "is_in_reasons": is_in_reasons,
         "order": note.order and " ".join((note.order, *note.further_orders)),
         "risk": note.risk,
+        "fuse": note.fuse,
         "changed": shown if note.topic == "by-hand" else (),
         "subjects": subjects if names_subjects else (),
         "subjects_total": len(row.names),

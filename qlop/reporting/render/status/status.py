@@ -313,6 +313,7 @@ def status_document(status: Status, parts: ShownParts | None = None) -> Document
         "balance_hold": json_value(status.balance_hold),
         "drains": json_value(status.drains),
         "fuses": json_value(status.fuses),
+        "schedule": json_value(status.nights.changes),
         "fuse_limit": status.fuse_limit,
         "windows": json_value(status.windows),
         **listed("backups", lambda: backup_document(status)),

@@ -173,6 +173,6 @@ GAUGES = (
         "fuses_blown",
         "Number of fuses that hold the plan, because it would interrupt or remove"
         " too many guests.",
-        lambda status: len(status.fuses),
+        lambda status: sum(fuse.opening is None for fuse in status.fuses),
     ),
 )

@@ -24,7 +24,7 @@ from qlop.reporting.render.status.briefing.rows import (
 )
 from qlop.reporting.render.status.situation import Situation
 
-_FIRST_WAITS = ("drain", "order", "snapshot", "deletion")
+_FIRST_WAITS = ("schedule", "drain", "order", "snapshot", "deletion")
 
 
 def present_rows(situation: Situation) -> list[tuple[Row, ...]]:
@@ -100,6 +100,7 @@ def _note(problem: Problem) -> Note:
         snapshot=problem.snapshot,
         details=problem.details if problem.request else (),
         request=problem.request,
+        fuse=problem.fuse,
         order=problem.order,
         batch=problem.batch,
         risk=problem.risk,

@@ -40,6 +40,8 @@ class Note:
     further_orders: tuple[OrderId, ...] = field(default=(), compare=False, repr=False)
     """The other orders that it ends. Only the items for people have them."""
     batch: Batch | None = field(default=None, compare=False, repr=False)
+    fuse: str = field(default="", compare=False, repr=False)
+    """The fuse that the remedy approves."""
     risk: str = ""
     """The name under which a person can accept it."""
     is_about_storage: bool = field(default=False, repr=False)
