@@ -13,6 +13,7 @@ d5a3ecb8 is 1.2.0, with the state of its stopped daemon. ``pve.jsonl`` has all w
 2211e33e is 1.5.0, in the same two roles, with checks. Its third site is in the middle of a disk move.
 0e424060 is 1.6.0, with manifests that rely on its defaults. ``status.json`` has its last status.
 Its watcher and its site ``silenced`` have silences, and notes of databases without a check.
+89d50d36 is 2.0.0, with an approval for later, an open question, and a restore that it has begun.
 """
 
 from pathlib import Path

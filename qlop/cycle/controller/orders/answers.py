@@ -31,7 +31,9 @@ def approval(order: Approve, facts: OrderFacts) -> OrderState:
 
 def _is_overtaken(order: Approve, facts: OrderFacts) -> bool:
     """Return whether newer manifests need another approval, or no change at all."""
-    status, history, name = facts.status, facts.inputs.history, action_name(order.action)
+    status = facts.status
+    history = facts.inputs.history
+    name = action_name(order.action)
     if name.verb not in _OF_MANIFESTS or order.drain or order.returns_to:
         return False
     commits = [commit for commit in history.incomplete_commits.values() if commit.at > order.at]

@@ -30,7 +30,8 @@ def deletion(order: DeleteCopy, facts: OrderFacts) -> OrderState:
 
 
 def _copy(order: MakeCopy, want: DesiredGuest, facts: OrderFacts) -> OrderState:
-    history, status = facts.inputs.history, facts.status
+    history = facts.inputs.history
+    status = facts.status
     for test in history.restore_tests.get(order.replica, ()):
         if test.run == order.id:
             return OrderState(

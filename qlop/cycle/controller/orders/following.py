@@ -19,7 +19,7 @@ def followed[Job: Followed](
     order: Job, facts: OrderFacts, progress: Callable[[Job, DesiredGuest, OrderFacts], OrderState]
 ) -> OrderState:
     """Return the state of a job. ``progress`` says how far the work on its guest is."""
-    inputs, status = facts.inputs, facts.status
+    inputs = facts.inputs
     is_open = order.id in facts.open_ids
     if not is_open and order.at < inputs.now - SHOWN_FOR:
         return OrderState(Stage.ENDED)
@@ -30,8 +30,8 @@ def followed[Job: Followed](
 
     state = progress(order, want, facts)
     last_hold = facts.before[order.id].last_hold if order.id in facts.before else ""
-    if is_open and status.stops_orders:
-        last_hold = status.stalled
+    if is_open and facts.status.stops_orders:
+        last_hold = facts.status.stalled
     elif is_open and state.hold is not None:
         last_hold = state.message
     state = replace(state, last_hold=last_hold)

@@ -71,7 +71,8 @@ def restart(order: Restart, facts: OrderFacts) -> OrderState:
 def new_guest(order: NewGuest, facts: OrderFacts, *, is_used: bool) -> OrderState:
     """Return the state of a restore, its undo, or a creation."""
     state = followed(order, facts, _working)
-    want, old = facts.wanted.get(order.replica), replaced_by(order)
+    want = facts.wanted.get(order.replica)
+    old = replaced_by(order)
     guest = facts.status.guest_named(want.name) if want is not None else None
     is_swapped = old is not None and guest is not None and guest.vmid != old
     has_dump = isinstance(order, Restore) and bool(order.dump)  # Its command loads the dump.
@@ -87,7 +88,8 @@ def replaced_by(order: NewGuest | Restart) -> VmId | None:
 
 def _was_done_since(order: BackUp | Restart, verbs: Collection[Verb], facts: OrderFacts) -> bool:
     """Return whether qlop or a person has done one of these actions since the order."""
-    inputs, name = facts.inputs, facts.wanted[order.replica].name
+    inputs = facts.inputs
+    name = facts.wanted[order.replica].name
     for action, success in inputs.history.repetitions.items():
         if success.at >= order.at and any(does(action, verb, name) for verb in verbs):
             return True
@@ -120,7 +122,8 @@ def _backup(order: BackUp, want: DesiredGuest, facts: OrderFacts) -> OrderState:
 
 
 def _restart(order: Restart, want: DesiredGuest, facts: OrderFacts) -> OrderState:
-    attempt, is_off = _attempt(order, facts.inputs), _is_off(order, want, facts)
+    attempt = _attempt(order, facts.inputs)
+    is_off = _is_off(order, want, facts)
     if attempt is None:
         waiting = replace(unfinished(facts.status.guest_named(want.name)), is_off=is_off)
         return _unsent_reset(order, want.name, facts.inputs) or waiting
@@ -195,7 +198,8 @@ def _working(
     restart: Restarted | None = None,
 ) -> OrderState:
     """Return that an order is done only if the right guest is in use, and works."""
-    guest, old = facts.status.guest_named(want.name), replaced_by(order)
+    guest = facts.status.guest_named(want.name)
+    old = replaced_by(order)
     is_off = _is_off(order, want, facts)
     if guest is None or _is_being_changed(guest):
         return replace(unfinished(guest), is_off=is_off)

@@ -119,7 +119,8 @@ def _has_owner_or_is_gone(
         return inputs.observed.complete
     if not isinstance(guest.config, Known):
         return False
-    mark, hardware_id = guest.config.value.mark, guest.config.value.hardware_id
+    mark = guest.config.value.mark
+    hardware_id = guest.config.value.hardware_id
     if isinstance(order, kind.Claim) and hardware_id != order.hardware_id:
         return True
     if mark is None or isinstance(order, kind.Release):

@@ -52,8 +52,8 @@ def _state(order: Order, facts: OrderFacts) -> OrderState:
 
 def _failed(states: Mapping[OrderId, OrderState], facts: OrderFacts) -> Iterator[FailedOrder]:
     """Yield the failures that nothing else tells of. While qlop still tries, a hold has the error."""
-    inputs, history = facts.inputs, facts.inputs.history
-    for order in inputs.orders:
+    history = facts.inputs.history
+    for order in facts.inputs.orders:
         state = states[order.id]
         if state.stage is not Stage.FAILED or state.is_told or order.id in facts.open_ids:
             continue
@@ -98,11 +98,9 @@ def with_orders(plan: Plan, inputs: PlanInput, status: Status) -> Plan:
 
     Most steps of a restore, such as the start, come from rules that know no order.
     """
-    jobs = (
-        [order for order in inputs.orders if isinstance(order, Followed)] if plan.actions else []
-    )
-    if not jobs:
-        return plan
+    jobs = [order for order in inputs.orders if isinstance(order, Followed)]
+    if not (jobs and plan.actions):
+        return plan  # The next cycle may use this very plan again.
     jobs.sort(key=lambda order: order.at, reverse=True)
 
     def named(planned: Planned) -> Planned:
@@ -120,7 +118,8 @@ def with_orders(plan: Plan, inputs: PlanInput, status: Status) -> Plan:
 
 def _needs(order: Followed, planned: PlannedAction, status: Status) -> bool:
     state = status.order_states.get(order.id)
-    service, verb = order.service, verb_of(planned.action)
+    service = order.service
+    verb = verb_of(planned.action)
     if isinstance(order, kind.MakeCopy):
         service = service_of_copy(order.purpose, service)
     elif isinstance(order, kind.DeleteCopy):
@@ -132,5 +131,6 @@ def _needs(order: Followed, planned: PlannedAction, status: Status) -> bool:
     if verb in ROUTINE:  # The backup of a restore may get its protection after the work.
         is_restore = isinstance(order, kind.Restore) and not order.has_ended(status.at)
         return is_restore and verb is Verb.PROTECT_BACKUP
-    is_given_up = state.stage is Stage.FAILED and order not in status.orders
-    return state.stage not in _OVER and not is_given_up
+    if state.stage is Stage.FAILED:
+        return state.is_off or order in status.orders  # qlop still tries.
+    return state.stage not in _OVER
