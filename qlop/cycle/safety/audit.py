@@ -18,6 +18,7 @@ from qlop.cycle.safety.consent.fuse import check_fuse
 from qlop.cycle.safety.consent.permissions import check_orders
 from qlop.cycle.safety.consent.rollbacks import check_rollbacks
 from qlop.cycle.safety.consent.timed_snapshots import check_timed_snapshots
+from qlop.cycle.safety.consent.turns import check_turns
 from qlop.cycle.safety.data.best_proof import check_tested_backups
 from qlop.cycle.safety.data.dead_nodes import check_relocations
 from qlop.cycle.safety.data.deletions import check_deleted_copies
@@ -100,6 +101,7 @@ def audit(inputs: PlanInput, plan: Plan) -> tuple[Finding, ...]:
         *check_ways_back(inputs, plan),
         *check_timed_snapshots(inputs, plan),
         *check_budgets(inputs, plan),
+        *check_turns(inputs, plan),
         *check_old_state(inputs, plan),
         *check_rollbacks(inputs, plan),
         *check_replacements(inputs, plan),

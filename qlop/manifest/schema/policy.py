@@ -89,7 +89,9 @@ class BudgetPart(ManifestModel):
 
     node: int | None = Field(None, ge=1, description="On each node; no limit by default.")
     cluster: int | None = Field(
-        None, ge=1, description="In the whole cluster; no limit by default."
+        None,
+        ge=1,
+        description="In the whole cluster. Without it, changes interrupt one service at a time.",
     )
 
 

@@ -46,7 +46,11 @@ def begin(builder: PlanBuilder, failed: Mapping[Turn, str]) -> None:
     for turn, why in failed.items():
         stopped = builder.turn_stop.waiting if builder.turn_stop else {}
         service = builder.inputs.desired.services.get(turn.service)
-        others = builder.verdicts.keys() - {*stopped, *(service.guests if service else ())}
+        others = builder.verdicts.keys() - {
+            *stopped,
+            *builder.unplanned,
+            *(service.guests if service else ()),
+        }
         new = {name: _revision(builder, name) for name in sorted(others) if _waits(builder, name)}
         if new and turn.worked_before:
             waiting = {**stopped, **new}

@@ -140,15 +140,16 @@ def _open_turns(builder: PlanBuilder) -> list[Turn]:
     for task in inputs.observed.tasks:
         if task.user != inputs.caller or task.verb not in _STOPS or task.started_at <= since:
             continue
-        known = history.last_known.get(task.vmid) if task.vmid else None
-        if known is None or known.replica is None or known.replica in builder.in_flight:
+        replica = builder.replicas.get(task.vmid) if task.vmid else None
+        if replica is None or replica not in builder.wanted or replica in builder.in_flight:
             continue
-        began_at, last = task.started_at - inputs.cluster_ahead, turns.get(known.name)
-        if last is None or (last.ended_at is not None and last.ended_at < began_at):
-            turns[known.name] = Turn(
-                guest=known.name,
-                service=known.replica[0],
-                vmid=known.vmid,
+        want, began_at = builder.wanted[replica], task.started_at - inputs.cluster_ahead
+        last = turns.get(want.name)
+        if task.vmid and (last is None or (last.ended_at and last.ended_at < began_at)):
+            turns[want.name] = Turn(
+                guest=want.name,
+                service=want.service,
+                vmid=task.vmid,
                 began_at=began_at,
                 acted_at=began_at,
             )

@@ -8,13 +8,18 @@ import pytest
 from qlop.model.action.action_id import approval_key
 from qlop.model.desired.change_policy import ChangePolicy
 from qlop.model.guest.guest_run import RunKind
+from qlop.model.history.folds.fold import fold
+from qlop.model.history.folds.software import run_id
+from qlop.model.history.records import Outcome
+from qlop.model.history.turn import Turn
 from qlop.model.orders.orders import Approve
 from qlop.model.reading import Known
 from qlop.model.verdict import Hold
 from tests import builders as b
 from tests.cycle.planner import planning
 from tests.cycle.planner import three_replicas as three
-from tests.features.software.test_plans import OUTDATED, record
+from tests.cycle.planner.three_replicas import boot_task
+from tests.features.software.test_plans import OUTDATED, ended, record
 from tests.features.software.test_rounds import in_round
 from tests.features.software.updated_site import (
     FIRST,
@@ -89,3 +94,27 @@ def test_guest_that_cannot_get_a_snapshot_is_updated_only_if_the_manifest_says_s
     assert held.actions == ()
     assert "write snapshot: false in osUpdates" in update_verdict(held).remedy
     assert planning.verbs(allowed) == ("update-packages",)
+
+
+def test_reboot_of_an_update_waits_for_its_turn():
+    source = alone(outdated())
+    update = planning.audited(source).on_guests[-1]
+    records = ended(update, Outcome.SUCCEEDED)
+    own = source.observed.guests[FIRST].config.value.hardware_id
+    installed = record(
+        "1", RunKind.UPDATE, id=run_id(records[0]), needs_reboot=True, hardware_id=own
+    )
+    source = with_first(replace(source, history=fold(records)), guest_runs=Known(installed))
+    assert planning.verbs(planning.audited(source)) == ("reboot",)
+
+    other = b.guest(10100, name="old")
+    turn = Turn(guest="old", service="old", vmid=other.vmid, began_at=b.NOW, acted_at=b.NOW)
+    shutdown = replace(boot_task(other.vmid), verb="qmshutdown", exit_status="", ended_at=None)
+    observed = replace(
+        source.observed, guests={**source.observed.guests, other.vmid: other}, tasks=(shutdown,)
+    )
+    history = replace(source.history, turns={turn.guest: turn})
+
+    plan = planning.audited(replace(source, observed=observed, history=history))
+
+    assert planning.answer(plan, "web-1") is Hold.TURN

@@ -247,7 +247,8 @@ class Update(ManifestModel):
     progress_deadline: field_types.Seconds | None = Field(
         None,
         description="How long a step may need after its last action to become complete and"
-        " healthy; 15m by default. After that time, qlop reports the rollout as stalled.",
+        " healthy; 15m by default. After that time, qlop reports the rollout as stalled,"
+        " and stops the interruptions of other services that wait.",
     )
     ready_after: field_types.Seconds | None = Field(
         None,

@@ -52,7 +52,7 @@ BOTH = Case(
     wants=[want(), want("db")],
 )
 ONE_OF_TWO = Case(steps=[step(RebootGuest)], guests=[vm(), WEB_2], wants=[want(), want(index=2)])
-IN_CLUSTER, ON_NODE = {"budget": Budget(cluster=1)}, {"budget": Budget(node=1)}
+IN_CLUSTER, ON_NODE = {"budget": Budget(cluster=1)}, {"budget": Budget(node=1, cluster=2)}
 DOWN = [vm(), replace(WEB_2, power=OFF)]
 
 
@@ -62,8 +62,10 @@ def health(condition):
 
 def test_downtime_stays_within_the_budgets():
     assert_refusals(
-        one_of_each_service=BOTH,
-        two_in_the_cluster=BOTH.but("budget budget", policy=IN_CLUSTER),
+        one_of_each_service=BOTH.but("turn"),
+        two_turns=BOTH.but(policy={"budget": Budget(cluster=2)}),
+        one_is_down=BOTH.but(observed={"health": {B: health(Condition.UNHEALTHY)["health"][C]}}),
+        two_in_the_cluster=BOTH.but("budget budget turn", policy=IN_CLUSTER),
         two_on_a_node=BOTH.but("budget budget", policy=ON_NODE),
         one_on_each_node=BOTH.but(policy=ON_NODE, guests=[vm(), replace(DB, node=b.PVE2)]),
         other_is_healthy=ONE_OF_TWO.but(observed=health(Condition.HEALTHY)),
