@@ -34,6 +34,13 @@
     Allow for the longer wait.
 
 - concerns: >-
+    **Guests:** commits that interrupt several services
+  gain: >-
+    The interruptions take turns, and stop after a guest that does not come back.
+  step: >-
+    Allow for the longer time in windows and pipelines. The fuse now also counts the services that wait for a changed one in `dependsOn`. For more turns at once, write `policy.budget.cluster`.
+
+- concerns: >-
     **Guests:** twins with different names
   gain: >-
     qlop starts no guest while a running guest has the address that both had at the same time.

@@ -58,10 +58,8 @@ def fuses(status: Status) -> Problems:
     """Yield the fuses that hold the plan."""
     for fuse in status.fuses:
         approve = command("qlop", "approve", fuse.fingerprint)
-        title, advice = (
-            "Changes to many guests wait for an approval.",
-            "Read the plan. If it is right",
-        )
+        title = "Changes to many guests wait for an approval."
+        advice = "Read the plan. If it is right"
         if fuse.is_old_state:
             title = "qlop went back in time, and waits for your confirmation."
         for guest in fuse.not_back:

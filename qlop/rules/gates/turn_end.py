@@ -24,7 +24,8 @@ _SWITCHES = frozenset({Verb.SHUTDOWN, Verb.REBOOT, Verb.START})
 def judged(builder: PlanBuilder, turn: Turn) -> tuple[Turn, str]:
     """Return a turn as it is now, and the reason if its guest has not come back."""
     inputs = builder.inputs
-    want, guest = inputs.desired.guests.get(turn.guest), inputs.observed.guests.get(turn.vmid)
+    want = inputs.desired.guests.get(turn.guest)
+    guest = inputs.observed.guests.get(turn.vmid)
     back = replace(turn, ended_at=inputs.now, is_back=True)
     if want is None or want.power is not Power.RUNNING:
         is_off = guest is None or guest.power is Power.STOPPED
@@ -80,7 +81,8 @@ def _why_not_back(builder: PlanBuilder, want: DesiredGuest, turn: Turn) -> str:
     condition, why = readiness_of(builder, want)
     if condition is not Condition.HEALTHY:
         return why or "its health is unknown"
-    guest, service = builder.ownership.owned[want.replica], inputs.desired.services[want.service]
+    guest = builder.ownership.owned[want.replica]
+    service = inputs.desired.services[want.service]
     before = inputs.history.checks_before.get(want.replica)
     is_restarted = builder.last_starts.get(want.name, turn.began_at) > turn.began_at
     after = turn.began_at if is_restarted else None

@@ -19,7 +19,8 @@ from qlop.rules.gates import fuse, turns
 
 def hold_stopped(builder: PlanBuilder) -> None:
     """Hold the guests of the stop. This comes before the fuse, so they delay no later change."""
-    firsts, stop = turns.interruptions(builder), builder.inputs.history.turn_stop
+    firsts = turns.interruptions(builder)
+    stop = builder.inputs.history.turn_stop
     builder.interrupted = frozenset(firsts)
     if stop is None:
         return

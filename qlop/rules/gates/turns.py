@@ -21,7 +21,6 @@ from qlop.model.ids import GuestName
 from qlop.model.messages.text import first_names
 from qlop.model.plan import turn_order
 from qlop.model.plan.plan import PlannedAction
-from qlop.model.plan.relocation import is_agreed_replacement
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder import power_tasks
 from qlop.rules.builder.plan_builder import PlanBuilder
@@ -52,7 +51,8 @@ def give(builder: PlanBuilder) -> dict[Turn, str]:
     services = {name: turn.service for name, turn in busy.items()}
     firsts = interruptions(builder)
     for name in _in_order(builder, firsts):
-        first, taken = firsts[name], {*services.values()}
+        first = firsts[name]
+        taken = {*services.values()}
         is_free = len(taken) < turn_order.at_once(inputs.desired) and not failed
         if is_free or first.service in taken or has_begun(builder, first):
             services[name] = first.service
@@ -85,21 +85,18 @@ def noted(builder: PlanBuilder, seen: GuestsSeen | None) -> GuestsSeen | None:
 
 
 def _needs_turn(builder: PlanBuilder, planned: PlannedAction) -> bool:
-    action, replica = planned.action, (planned.service, planned.index)
-    guest, want = builder.ownership.owned.get(replica), builder.wanted.get(replica)
-    if guest is None or guest.vmid != action.vmid or guest.power is not Power.RUNNING:
-        return False
+    action = planned.action
     if TRAITS[verb_of(action)].aim is not Aim.MANIFEST or not budgets.disrupts(builder, planned):
         return False
-    if (
-        planned.undoes
-        or purpose_of(planned.service)
-        or is_agreed_replacement(builder.inputs, planned)
-    ):
+    guest = builder.ownership.owned.get((planned.service, planned.index))
+    if guest is None or guest.vmid != action.vmid or guest.power is not Power.RUNNING:
+        return False
+    if planned.undoes or purpose_of(planned.service):
         return False
     place = action.subject, planned.service, nodes_of(action)
     if any(order.scope.covers(*place) for order in builder.orders.emergencies):
         return False
+    want = builder.wanted.get((planned.service, planned.index))
     if want is None:
         return True
     # One check that only reports may have failed for months, while users work.
@@ -119,7 +116,8 @@ def _in_order(builder: PlanBuilder, firsts: Mapping[GuestName, PlannedAction]) -
 
 def _record_begin(builder: PlanBuilder, name: GuestName) -> None:
     """Let the journal record the turn with its first step, so that no guest gets between the steps."""
-    want, worked = builder.inputs.desired.guests.get(name), False
+    want = builder.inputs.desired.guests.get(name)
+    worked = False
     if want is not None and want.power is Power.RUNNING:
         works = turn_end.result_of(builder, want, broken_checks.passing(builder, want)).works
         worked = works not in {Works.NO, Works.UNASKED}
@@ -133,17 +131,18 @@ def _record_begin(builder: PlanBuilder, name: GuestName) -> None:
 
 def _open_turns(builder: PlanBuilder) -> list[Turn]:
     """Return the open turns. After a takeover, only a task in PVE may show the last one."""
-    inputs, history = builder.inputs, builder.inputs.history
-    turns = dict(history.turns)
+    inputs = builder.inputs
+    turns = dict(inputs.history.turns)
     since = inputs.cluster_now - _UNRECORDED_FOR
-    since = max(since, history.last_task_at or since)
+    since = max(since, inputs.history.last_task_at or since)
     for task in inputs.observed.tasks:
         if task.user != inputs.caller or task.verb not in _STOPS or task.started_at <= since:
             continue
         replica = builder.replicas.get(task.vmid) if task.vmid else None
         if replica is None or replica not in builder.wanted or replica in builder.in_flight:
             continue
-        want, began_at = builder.wanted[replica], task.started_at - inputs.cluster_ahead
+        want = builder.wanted[replica]
+        began_at = task.started_at - inputs.cluster_ahead
         last = turns.get(want.name)
         if task.vmid and (last is None or (last.ended_at and last.ended_at < began_at)):
             turns[want.name] = Turn(

@@ -107,7 +107,7 @@ def test_reboot_of_an_update_waits_for_its_turn():
     source = with_first(replace(source, history=fold(records)), guest_runs=Known(installed))
     assert planning.verbs(planning.audited(source)) == ("reboot",)
 
-    other = b.guest(10100, name="old")
+    other = b.guest(10100, name="old", config=b.config(b.mark("old", 1, 10100)))
     turn = Turn(guest="old", service="old", vmid=other.vmid, began_at=b.NOW, acted_at=b.NOW)
     shutdown = replace(boot_task(other.vmid), verb="qmshutdown", exit_status="", ended_at=None)
     observed = replace(
