@@ -80,10 +80,10 @@ def test_approve_offers_a_longer_span_if_the_turns_do_not_fit(tmp_path):
         push_memory(site, *names)
 
         shown = " ".join(
-            site.type("qlop approve --all -y --pass-fuse --for 20s --from 01:04").split()
+            site.type("qlop approve --all -y --pass-fuse --for 20s").split()
         )
         longer = site.type(re.search(r"For more time: `(.*?)`", shown)[1])
-        site.sleep_through(8 * 60)
+        site.sleep_through(5 * 60)
 
         assert "For more time" not in longer
         assert rebooted(site, *names) == set(names)

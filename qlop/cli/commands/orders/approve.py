@@ -242,15 +242,18 @@ def give(
         raise CommandError("Nothing was approved.", f"To let it pass the fuse, add {missing}.")
     review.confirm(chosen, names, yes=yes, as_json=as_json, passes_fuse=asks_about_fuse)
 
+    late_s = foresight.get("late_s")
     if begin is None:
-        orders += [_acknowledgement(fuse, end, given) for fuse in fuses]
+        # The fuse must not ask again when the person takes the longer span that is offered below.
+        fuse_end = EndOptions() if late_s else end
+        orders += [_acknowledgement(fuse, fuse_end, given) for fuse in fuses]
     again = ["--from", since or iso_text(begin)] if begin else []
-    if (has_times or limits.unconfirmed_for_later(orders)) and (fuses or pass_fuse):
+    if limits.unconfirmed_for_later(orders) and (fuses or pass_fuse):
         orders = _passing(orders)
         again.append("--pass-fuse")
     _show(order_options.deliver(orders, given), foresight, given, as_json=as_json)
-    for late_s in filter(None, documents_in([foresight.get("late_s")])):
-        terminal.show_note(approving.late_note(late_s, again))
+    if late_s and isinstance(late_s, dict):
+        terminal.show_on_stderr([line(approving.late_note(late_s, again))])
     return 0
 
 
