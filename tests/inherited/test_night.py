@@ -99,3 +99,18 @@ def test_request_of_the_night_is_asked_by_day_and_approved_for_the_window(tmp_pa
         sleep_until_opening(site, then_s=120)
 
         assert site.guest("wiki").run not in (before, None)
+
+
+def test_start_that_would_fail_in_the_window_needs_a_person_by_day(tmp_path):
+    with adopted(tmp_path, "booking") as site:
+        iso = "local:iso/rescue.iso"
+        site.guest("booking").config["sata5"] = f"{iso},media=cdrom"
+        site.sleep_through(600)
+        edit_for_window(site, ["booking"])
+        site.push("Change the memory")
+        site.sleep_through(60)
+
+        (change,) = document(site, "status")["schedule"]
+
+        assert iso in change["held"]["message"]
+        assert "will be held then" in " ".join(site.type("qlop plan").split())

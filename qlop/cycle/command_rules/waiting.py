@@ -134,5 +134,5 @@ def _opening(document: Mapping[str, Plain]) -> Span | None:
     opening = document.get("opening")
     if not isinstance(opening, Mapping):
         return None
-    since, until = str(opening["since"]), str(opening["until"])
-    return datetime.fromisoformat(since), datetime.fromisoformat(until)
+    since = datetime.fromisoformat(str(opening["since"]))
+    return since, datetime.fromisoformat(str(opening["until"]))

@@ -86,9 +86,9 @@ class CycleStatuses:
     ) -> Status:
         """Return the status of the plan, with what the parts of the daemon know."""
         progress = daemon.executor.progress if daemon.executor is not None else {}
-        nights = daemon.last_status.nights if daemon.last_status is not None else Nights()
+        before = daemon.last_status.nights if daemon.last_status is not None else Nights()
+        nights = before if is_same_plan else Nights()
         if not is_same_plan:
-            before, nights = nights, Nights()
             with contained(judgement("the changes that wait for a window")):
                 nights = foresee(inputs, plan, before)
         report = self._builder.build(

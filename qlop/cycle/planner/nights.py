@@ -34,12 +34,13 @@ def foresee(inputs: PlanInput, plan: Plan, before: Nights) -> Nights:
     nights = Nights()
     waits = openings.of_plan(inputs, plan)
     for at in sorted(waits)[:OPENINGS_MAX]:
-        guests, then = waits[at], plan
+        guests = waits[at]
+        then = plan
         if at > inputs.now:
             done = _done_by(nights, at) - guests.keys()
             basis = _basis(inputs, plan, waits, done)
             old_basis, then = before.plans.get(at, (None, plan))
-            if basis != old_basis:
+            if basis != old_basis or any(map(_has_other_cause, before.changes)):
                 at_work = _at_work(inputs, plan).difference(*waits.values())
                 then = planner.what_if(
                     _input_at(at, inputs, nights.shown_in(plan), done | at_work)
@@ -61,11 +62,14 @@ def _basis(
     inputs: PlanInput, plan: Plan, waits: openings.Openings, done: Collection[GuestName]
 ) -> object:
     """Return the facts on which the plan for an opening depends. Other edits are none of them."""
-    desired, observed = inputs.desired, inputs.observed
+    desired = inputs.desired
+    observed = inputs.observed
     waiting = {}
     for name in set[GuestName]().union(*waits.values()):
         want = desired.guests[name]
-        waiting[name] = want, desired.services[want.service].update, plan.verdicts[name]
+        verdict = plan.verdicts[name]
+        guest = verdict.vmid and observed.guests.get(verdict.vmid)
+        waiting[name] = want, desired.services[want.service].update, verdict, guest
     off = {vmid for vmid, guest in observed.guests.items() if guest.power is Power.STOPPED}
     unwell = {
         vmid
@@ -74,6 +78,11 @@ def _basis(
     }
     site = desired.cluster, len(desired.guests), inputs.history.turn_stop, off, unwell
     return waiting, done, inputs.orders, site
+
+
+def _has_other_cause(change: ScheduledChange) -> bool:
+    """Return whether a hold may end although the basis stays the same, as for a missing ISO file."""
+    return change.held is not None and change.held.reason is not Hold.FUSE
 
 
 def _at_work(inputs: PlanInput, plan: Plan) -> set[GuestName]:

@@ -48,7 +48,8 @@ def _first_free(
     inputs: PlanInput, plan: Plan, name: GuestName, next_opening: _NextOpening
 ) -> Opening | None:
     """Return the first opening, or its rest, at whose begin no order holds the guest."""
-    want, verdict = inputs.desired.guests.get(name), plan.verdicts.get(name)
+    want = inputs.desired.guests.get(name)
+    verdict = plan.verdicts.get(name)
     if want is None or verdict is None:
         return None
     guest = inputs.observed.guests.get(verdict.vmid) if verdict.vmid else None

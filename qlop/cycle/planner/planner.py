@@ -333,6 +333,7 @@ def _describe(builder: PlanBuilder, proposed: _Proposed, cared: _Cared) -> Plan:
     # Ask people whether to keep or to undo what they have changed in PVE.
     question.ask(builder)
     interruption.add_doubts(builder)
+    interruption.read_ahead(builder)
     held_starts.add_risks(builder)
 
     # One record tells the journal what is new: guests, signs of a gap, and values of options.

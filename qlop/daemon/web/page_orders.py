@@ -147,7 +147,8 @@ def foresight(form: Form, view: View, status: Status) -> Foresight:
     if form.get("kind") == "tonight":
         since, until = tonight(view.now, status.local_zone)
     if opening := opening_of(_request(form, status)):
-        since, until = opening.since, opening.until
+        since = opening.since
+        until = opening.until
     head = Head(id=OrderId(""), at=view.now, by="", reason="", until=until)
     approval = Approve(**head, action=approval_key(_request(form, status).action), since=since)
     return view.foresight([approval])

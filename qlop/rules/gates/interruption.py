@@ -83,6 +83,15 @@ def add_doubts(builder: PlanBuilder) -> None:
                 builder.request(replace(request, hints=(*request.hints, *doubts)))
 
 
+def read_ahead(builder: PlanBuilder) -> None:
+    """Ask by day for the reads with which this gate checks a start in a window."""
+    for name in builder.in_windows & builder.inputs.desired.guests.keys():
+        guest = builder.ownership.owned.get(builder.inputs.desired.guests[name].replica)
+        if guest is not None and isinstance(guest.config, Known):
+            with builder.planning(name):
+                _doubts(builder, guest)
+
+
 def _starts_here(builder: PlanBuilder, request: PlannedAction, guest: ObservedGuest) -> bool:
     """Return whether a request stops a guest, and starts it again on the same node."""
     if isinstance(request.action, act.MoveDisk):

@@ -229,3 +229,13 @@ def test_opening_is_planned_again_only_if_the_waiting_changes_differ():
     assert not is_kept(site(NIGHT, NIGHT, NIGHT))
     assert not is_kept(site(NIGHT, NIGHT, ChangeMode.ASK, done="c", cores="4"))
     assert foreseen(site(ChangeMode.ASK, ChangeMode.DO)).plans == {}
+
+
+def test_question_follows_a_guest_that_has_moved():
+    inputs = site(*[NIGHT] * 4)
+    guests = {vmid: replace(guest, node=b.PVE2) for vmid, guest in inputs.observed.guests.items()}
+    moved = replace(inputs, observed=replace(inputs.observed, guests=guests))
+
+    (fuse,) = foreseen(moved, foreseen(inputs)).fuses
+
+    assert plan_at(given(moved, answer(fuse)), at("02:00")).fuses == ()
