@@ -37,7 +37,8 @@ def with_lapses(orders: Orders, history: History, now: datetime) -> Orders:
 
 def described(inputs: PlanInput, plan: Plan) -> Plan:
     """Return a plan that records who waits for a turn, and says why a request is asked again."""
-    history, now = inputs.history, inputs.now
+    history = inputs.history
+    now = inputs.now
     approvals = [order for order in inputs.orders.approvals.values() if order.lapses]
     unused = [order for order in approvals if not is_used(order, history, now)]
     if not unused:
