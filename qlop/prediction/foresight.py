@@ -89,9 +89,9 @@ def _late(inputs: PlanInput, plan: Plan, new: Sequence[Approve]) -> dict[ActionI
     ends = dict([*turn_order.probable_ends(inputs, {*guests.values()}).items()][1:])
     late = {}
     for order in new:
-        name = guests.get(order.action)
-        if name in ends and order.has_ended(begin + ends[name]):
-            late[order.action] = ends[name]
+        guest = guests.get(order.action)
+        if guest in ends and order.has_ended(begin + ends[guest]):
+            late[order.action] = ends[guest]
     return late
 
 
