@@ -55,7 +55,7 @@ def test_one_answer_covers_approvals_and_their_fuse(tmp_path):
         assert (rebooted(site), site.view().plan.fuses) == (set(), ())
 
         shown = site.type(f"qlop approve {ids}", "y")
-        site.wait(120)
+        site.sleep_through(300)
 
         assert "would reboot 4 of 4 guests" in shown
         assert shown.count("[y/N]") == shown.count(QUESTION) == 1
