@@ -328,6 +328,10 @@ def test_pipeline_checks_a_request_and_waits_for_its_merge(tmp_path: Path, prepa
         merged = runner.clone.push({"db.yaml": service("db", memory="768MiB")})
         assert merged[:7] in run("report", merged, "", 0)
         assert runner.site.cluster.world.guests[10011].config["memory"] == "768"
+        leap_day = '[{cron: "0 2 29 2 *", duration: 1m, timezone: UTC}]'
+        changes = "{fields: {memory: window}}"
+        later = service("db", memory="1GiB", changes=changes, windows=leap_day)
+        assert "Scheduled for" in run("report", runner.clone.push({"db.yaml": later}), "", 0)
         run("report", runner.clone.push({"db.yaml": service("db", memory="much")}), "", 1)
 
 

@@ -62,9 +62,13 @@ def test_fuse_of_the_night_is_asked_and_answered_by_day(tmp_path):
         form, view = {"kind": "fuse", "target": fuse["fingerprint"]}, site.view()
         (by_button,) = page_orders.orders_of(form, None, view.status, by="sari", now=view.now)
 
+        assert document(site, "report HEAD")["awaits_person"]
+        assert site.exit_code == 3
+
         site.type(approve)
         site.sleep_through(60)
 
+        assert document(site, "report HEAD")["result"] == "scheduled"
         (answer,) = site.view().status.orders
         assert (answer.actions, answer.until) == (by_button.actions, by_button.until)
         assert f"{answer.until:%H:%M}" == "03:00"

@@ -79,6 +79,6 @@
 - concerns: >-
     **Pipelines:** scripts that run `qlop report`
   gain: >-
-    A commit that waits only for a window or an approved time gives the exit code 2 at once, and a failed one gives 1. Both gave 3.
+    A commit that waits only for a time, such as a window, gives the exit code 2 at once, and a failed one gives 1. Both gave 3.
   step: >-
     Let the job pass with the exit code 2, as the recipes do, unless its next step needs the complete change.

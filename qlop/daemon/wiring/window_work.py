@@ -19,10 +19,10 @@ class WindowFile:
         self._records = records
         self._work = self._file.load(WindowWork())
 
-    def added_to(self, status: Status, desired: Desired | None) -> Status:
+    def added_to(self, status: Status, _: Desired | None) -> Status:
         """Return a status with the result of the last window. It needs the round of patching."""
-        if status.is_read and status.acting and desired is not None:
-            work = window_news.followed(self._work, status, desired, self._records)
+        if status.is_read and status.acting:
+            work = window_news.followed(self._work, status, self._records)
             if work != self._work:
                 self._work = work
                 self._file.save(work)

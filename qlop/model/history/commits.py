@@ -113,7 +113,8 @@ class CommitActive:
 
     def _without_keys_of(self, later: CommitActive) -> CommitActive:
         """Return the commit without the unfinished keys that a later one changes again."""
-        changes, unfinished = [], self.unfinished
+        changes = []
+        unfinished = self.unfinished
         for change in self.changes or ():
             again: set[GuestName] = set()
             for other in later.changes or ():

@@ -41,7 +41,8 @@ def outcomes_since(
 
 def _waiting(status: Status) -> Waiting:
     verdicts = {str(one.name): one.verdict for one in status.everything}
-    return Waiting.of(verdicts, status.awaiting_approval)
+    scheduled = {change.guest for change in status.nights.changes if change.held is None}
+    return replace(Waiting.of(verdicts, status.awaiting_approval), scheduled=scheduled)
 
 
 def own_questions(active: CommitActive, status: Status) -> set[str]:

@@ -1,11 +1,13 @@
 """Decide whether the rest of a commit only waits for a time, or has failed."""
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection
 from datetime import datetime
 from enum import Enum
 
+from qlop.model.hold_table import HOLDS, Awaits
 from qlop.model.status.needs import Need, need_of
 from qlop.model.status.outage import Cause, Outage
+from qlop.model.status.status import Status
 from qlop.model.verdict import Held, Hold, Verdict, parts_of
 
 _BAD_REVISION = frozenset({Hold.REVISION_BAD, Hold.LOAD_TEST_FAILED})
@@ -22,23 +24,27 @@ class Result(Enum):
 
 
 def awaited_time(
-    names: Collection[str], verdicts: Mapping[str, Verdict], own_questions: Collection[str]
+    names: Collection[str], status: Status, own_questions: Collection[str]
 ) -> datetime | None:
     """Return the first time for which these subjects wait, None if one waits for anything else.
 
     A request for an approval is that of another change, unless its guest is in ``own_questions``.
     """
+    verdicts = {str(subject.name): subject.verdict for subject in status.everything}
     times = []
-    rest, seen = [*names], {*names}
+    rest = [*names]
+    seen = {*names}
     while rest:
         name = rest.pop()
         verdict = verdicts.get(name)
-        if not isinstance(verdict, Held):
+        change = status.nights.of(name)
+        if not isinstance(verdict, Held) or (change and change.held):
             return None
         for part in parts_of(verdict):
             is_of_other_change = part.repeats_request and name not in own_questions
-            if part.reason is Hold.WINDOW and part.until is not None:
-                times.append(part.until)
+            at = change.opening.since if change else part.until
+            if at and HOLDS[part.reason].awaits is Awaits.RELEASE:
+                times.append(at)
             elif part.waits_for and need_of(part) is Need.WAITS:
                 rest += {*part.waits_for} - seen
                 seen.update(part.waits_for)

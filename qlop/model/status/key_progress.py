@@ -63,6 +63,8 @@ class Waiting:
     """The requests that only values from PVE need. As in PVE, people reboot when it suits them."""
     is_prediction: bool = False
     """qlop has not begun yet, so some requests are still to come."""
+    scheduled: Collection[str] = ()
+    """The guests that wait only for a time, such as the end of a suspension."""
 
     @staticmethod
     def of(verdicts: Mapping[str, Verdict], requests: Iterable[Planned]) -> Waiting:
@@ -156,7 +158,7 @@ def _outcome(
         return result(TakesEffect.WAITS_FOR_BOOT, reason, "Reboot the guest when it suits you.")
 
     held = merged(*_holds(change, guest, waiting))
-    if held is not None and _needs_person(held):
+    if held is not None and _needs_person(held, is_scheduled=guest in waiting.scheduled):
         return result(TakesEffect.WAITS_FOR_PERSON, held.message, held.remedy)
     requests = waiting.requests.get(guest, ())
     if request := _request(change, requests):
@@ -242,10 +244,10 @@ def _request(change: ChangedKey, requests: Sequence[PlannedAction]) -> PlannedAc
     return None
 
 
-def _needs_person(held: Held) -> bool:
+def _needs_person(held: Held, *, is_scheduled: bool) -> bool:
     """Return whether a hold lasts until somebody acts. A freeze is such a hold, a window is not."""
     for part in parts_of(held):
         is_ordered = HOLDS[part.reason].awaits is Awaits.RELEASE and part.reason is not Hold.WINDOW
-        if is_ordered or part.is_refused or need_of(part) is Need.PERSON:
+        if (is_ordered and not is_scheduled) or part.is_refused or need_of(part) is Need.PERSON:
             return True
     return False

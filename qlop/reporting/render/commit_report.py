@@ -209,7 +209,7 @@ def report(
     guests = _guests(attempts, _downtimes(later, caused, done_at, restarts), problems, present)
     boots = _boots(attempts, status) if status is not None else {}
     only_seen = {name for name, one in applied.items() if one.action is None}
-    for_person = {name for name, subject in waiting.items() if _needs_person(subject)}
+    for_person = {name for name, subject in waiting.items() if _needs_person(subject, status)}
     unfinished = {name for name, problem in problems.items() if problem}
     if status is not None:
         unfinished |= ungrown(active, status)
@@ -270,7 +270,7 @@ def _with_result(
         return replace(found, failed=tuple(sorted(failed)))
     if _waits_for_person(found):
         return found
-    at = commit_result.awaited_time(unfinished, verdicts, own_questions(left, status))
+    at = commit_result.awaited_time(unfinished, status, own_questions(left, status))
     return replace(found, scheduled_at=at)
 
 
@@ -296,10 +296,12 @@ def _object_text(waiting: ObjectStatus) -> str:
     return f"qlop waits for {title}: {held.message}" if held else f"qlop changes {title}."
 
 
-def _needs_person(subject: SubjectStatus) -> bool:
+def _needs_person(subject: SubjectStatus, status: Status | None) -> bool:
     verdict = subject.verdict
     if subject.inflight is not None or subject.is_kept:
         return False
+    if status and (change := status.nights.of(subject.name)) and change.held:
+        return True
     return isinstance(verdict, Held) and need_of(verdict) is Need.PERSON
 
 

@@ -9,11 +9,18 @@ from qlop.model.action.verb import Verb
 from qlop.model.guest.guest import GuestKind
 from qlop.model.history import action_commits
 from qlop.model.history.commits import CommitActive, CommitDone
+from qlop.model.history.deed import Deed
 from qlop.model.history.records import Outcome
 from qlop.model.outcomes.changed_key import GUEST, ChangedKey
+from qlop.model.plan.nights import Nights, ScheduledChange
 from qlop.model.status.commit_result import Result, is_down_after
+from qlop.model.status.guest_record import GuestRecords
 from qlop.model.status.outage import Cause, Outage
+from qlop.model.status.status import ObjectStatus
+from qlop.model.subject import Subject, SubjectKind
+from qlop.model.times.windows import Opening
 from qlop.model.verdict import Act, Converged, Held, Hold, merged
+from qlop.reporting.problems import alarm_context
 from qlop.reporting.render.commit_report import headline, report, report_markdown
 from tests.adapters.journal.records import at, intended
 from tests.reporting.render import worlds
@@ -73,6 +80,41 @@ def test_commit_is_scheduled_only_if_all_waits_for_a_time(other, scheduled_at):
 
     assert found.scheduled_at == scheduled_at
     assert found.result is (Result.SCHEDULED if scheduled_at else Result.INCOMPLETE)
+
+
+@pytest.mark.parametrize(
+    ("reason", "question", "result"),
+    [
+        (Hold.WINDOW, None, Result.SCHEDULED),
+        (Hold.WINDOW, held(Hold.FUSE), Result.INCOMPLETE),
+        (Hold.SUSPENDED, None, Result.SCHEDULED),
+        (Hold.SUSPENDED, held(Hold.APPROVAL), Result.INCOMPLETE),
+        (Hold.TURN, None, Result.INCOMPLETE),
+    ],
+)
+def test_foreseen_question_needs_a_person_and_a_suspension_only_time(reason, question, result):
+    active = commit(FIRST, "memory")
+    active = replace(active, changes=(replace(active.changes[0], is_open=True),))
+    opening = Opening(name="", since=at(700), until=at(800))
+    nights = Nights(changes=(ScheduledChange(guest=ONE, opening=opening, held=question),))
+    status = replace(status_of(held(reason, until=at(600))), nights=nights)
+
+    found = report([active], FIRST.id, status)
+
+    assert (found.result, found.awaits_person) == (result, question is not None)
+    assert found.scheduled_at in {None, at(700)}
+
+
+def test_job_that_waits_for_a_person_is_not_scheduled():
+    job = ObjectStatus(
+        name=Subject(SubjectKind.ACCESS, SIMRS).object_id, verdict=held(Hold.DENIED)
+    )
+    active = commit(FIRST, "allowFrom")
+    active = replace(active, changes=(replace(active.changes[0], is_open=True),))
+
+    found = report([active], FIRST.id, replace(status_of(TONIGHT), objects=(job,)))
+
+    assert found.result is Result.INCOMPLETE
 
 
 def test_status_from_before_the_commit_gives_no_result():
@@ -177,3 +219,34 @@ def test_commit_is_a_suspect_only_for_its_own_actions(action, subjects):
     incomplete = [commit(FIRST, "memory"), commit(SECOND, "provision")]
 
     assert [each.commit for each in action_commits.commits_of(action, incomplete)] == subjects
+
+
+def deed(minute, *commits, subject=ONE, **more):
+    own = tuple(commit(each, "memory") for each in commits)
+    return Deed(at=at(minute), subject=subject, service=SIMRS, what="changed", commits=own, **more)
+
+
+WRITE, BOOT = deed(1, FIRST, needs_reboot=True), deed(3, is_boot=True)
+
+
+@pytest.mark.parametrize(
+    ("deeds", "suspects"),
+    [
+        pytest.param([deed(1, FIRST), deed(2, SECOND)], [SECOND], id="last-write"),
+        pytest.param([WRITE, deed(2, SECOND), BOOT], [FIRST], id="boot-applies-a-write"),
+        pytest.param([WRITE, deed(2, SECOND, needs_reboot=True), BOOT], [FIRST, SECOND], id="two"),
+        pytest.param([WRITE, deed(2, is_boot=True), BOOT], [], id="second-boot"),
+        pytest.param([WRITE, deed(2)], [], id="still-pending"),
+        pytest.param([replace(WRITE, subject=TWO), BOOT], [], id="other-guest"),
+    ],
+)
+def test_outage_names_the_commits_behind_its_last_change(deeds, suspects):
+    status = replace(status_of(Converged()), deeds=tuple(deeds))
+    guest = GuestRecords(status).of(status.subjects[0])
+
+    text = alarm_context.last_work(status, guest, at(4))
+
+    assert [
+        each for each in (FIRST, SECOND) if f"Suspect: commit {each.short_id}" in text
+    ] == suspects
+    assert ("git revert" in text) is (len(suspects) == 1)

@@ -72,8 +72,8 @@ def report(
     answer meanwhile. It ends at once if the commit is scheduled for a later time, and five minutes
     after a failure.
 
-    Exit codes: 0 complete; 2 scheduled, so all that is left waits only for a window or an approved
-    time; 3 needs a person, is still at work, or was replaced; 1 failed, or an error.
+    Exit codes: 0 complete; 2 scheduled, so all that is left waits only for a time, such as a
+    window; 3 needs a person, is still at work, or was replaced; 1 failed, or an error.
     """
     daemon = find_daemon.find(remote, config, overrides)
     if isinstance(daemon, Path):
@@ -84,7 +84,8 @@ def report(
     if re.fullmatch(r"[0-9a-fA-F]+", commit) is None:
         commit = _id_of(commit, daemon)
     deadline = time.monotonic() + (wait.total_seconds() if wait is not None else 0)
-    people, good_at = _PersonWatch(), time.monotonic()
+    people = _PersonWatch()
+    good_at = time.monotonic()
     while True:
         poll.patience_s = deadline - time.monotonic()
         reply = poll.answer("commits", commit)

@@ -133,7 +133,8 @@ def recent_reports(
     if not commits:
         return ()
     records = read(Selection(since=min(since, *(commit.at for commit in commits))))
-    return tuple(filter(None, (report(records, one.id, status) for one in reversed(commits))))
+    reports = (report(records, commit.id, status) for commit in reversed(commits))
+    return tuple(filter(None, reports))
 
 
 _KEY_START: Final = "<!-- prediction for "

@@ -22,10 +22,11 @@ _MISSED = frozenset({PatchState.FAILED, PatchState.NOT_REACHED})
 
 def problems(status: Status) -> Problems:
     """Yield the missing set-up, and the round or window that has just ended."""
-    patching, window = status.patching, status.last_window
+    window = status.last_window
     if window and window.round_at is None and status.at - window.ended_at <= _NEWS_FOR:
         title = f"Maintenance window: {window.counts}."
         yield _news("window", window.opened_at, title, window.lines, _SEE_STATUS)
+    patching = status.patching
     if patching is None:
         return
     labels = labels_of(status)
@@ -36,7 +37,8 @@ def problems(status: Status) -> Problems:
         return
     states = {row.state for row in patching.guests}
     is_frequent = patching.next_at and patching.next_at - patching.opened_at < timedelta(days=6)
-    title, lines = f"Patching: {counts_text(patching)}.", [*_results(patching, labels)]
+    title = f"Patching: {counts_text(patching)}."
+    lines = [*_results(patching, labels)]
     if window and window.round_at == patching.opened_at:
         title += f" Other changes: {window.counts}."
         lines = [*window.lines, *lines]
