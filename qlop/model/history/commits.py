@@ -100,7 +100,9 @@ class CommitActive:
         taken = self._taken_over_by(record)
         if record.replaces_by_key:
             kept = _keys_by_service(left)
-            taken = {name for name in taken if kept[name] <= _TIMING_KEYS}
+            # The keys of a finished service may still have consequences, which a revert ends.
+            known = self.unfinished & _keys_by_service(record).keys()
+            taken -= {name for name in known if kept[name] - _TIMING_KEYS}
         if not taken:
             return left
         services = tuple(name for name in self.services if name not in taken)

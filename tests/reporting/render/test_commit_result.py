@@ -162,7 +162,7 @@ def test_earlier_outage_or_dead_node_is_no_failure_of_a_change(cause, since, is_
     [
         (("windows", "memory"), ("windows",), "Complete at"),
         ((GUEST,), ("memory",), "Complete at"),
-        (("memory",), (), "Complete at"),
+        (("memory",), (), "Replaced"),
         (("memory", "cpu.cores"), ("cpu",), PARTLY),
         (("windows", "memory"), ("memory",), "Replaced"),
         (("memory",), (GUEST,), "Replaced"),

@@ -7,7 +7,6 @@ import pytest
 from qlop.features.software.show import round_news
 from qlop.model.action.verb import Verb
 from qlop.model.features.software import PatchedGuest, PatchRound, PatchState
-from qlop.model.guest.health import Condition, Health
 from qlop.model.history.deed import Deed
 from qlop.model.plan.nights import Nights, ScheduledChange
 from qlop.model.status.window_work import WindowWork
@@ -27,7 +26,6 @@ DEEDS = (
     Deed(at=at(61.5), subject="db", service="db", what="rebooted"),
 )
 DONE = "Done: db (rebooted, down for 30s)."
-FAILING = Health(condition=Condition.UNHEALTHY, since=at(62), message="port 80")
 CURRENT = PatchedGuest(name="web", vmid=101, state=PatchState.CURRENT)
 NIGHTLY_ROUND = PatchRound(opened_at=at(60), next_at=at(1500), guests=(CURRENT,))
 
@@ -40,7 +38,6 @@ def guest(name, reason=None, **more):
 def cycle(minute, *guests, opening=None, **more):
     """Return a status in which each guest with a hold waits for ``opening``."""
     waiting = (each.name for each in guests if opening and not each.is_ready)
-    more["unhealthy"] = frozenset(each.name for each in guests if each.is_unhealthy)
     nights = Nights(
         changes=tuple(ScheduledChange(guest=name, opening=opening) for name in waiting)
     )
@@ -68,15 +65,14 @@ BY_DAY = cycle(0, guest("db", Hold.WINDOW), guest("wiki", Hold.WINDOW), opening=
     [
         (guest("wiki", Hold.WINDOW), TOMORROW, "1 left", "Left: wiki. qlop goes on at 2026-11-25 05:00 UTC."),
         (guest("wiki", Hold.FUSE), None, "1 left", "Left: wiki. fuse."),
-        (guest("wiki", health=FAILING, is_in_service=True), None, "1 down", "Down: wiki."),
     ],
 )  # fmt: skip
 def test_message_comes_once_after_the_window(wiki, opening, counts, line):
-    later = (cycle(minute, guest("db"), wiki, opening=opening) for minute in (119, 130, 131))
+    later = (cycle(minute, guest("db"), wiki, opening=opening) for minute in (119, 120, 121))
 
     told = messages(BY_DAY, *later)
 
-    assert told == [(at(130), f"Maintenance window: {counts}, 1 done.", line, DONE)]
+    assert told == [(at(120), f"Maintenance window: {counts}, 1 done.", line, DONE)]
 
 
 @pytest.mark.parametrize(

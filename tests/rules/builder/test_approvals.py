@@ -130,6 +130,7 @@ def test_reboot_approved_for_later_waits_until_then() -> None:
         message="Waiting until 2026-11-24 09:00 UTC, as approved, to reboot the guest, because"
         " cpu.cores will take effect with a reboot.",
         remedy="No action needed. To withdraw the approval: `qlop revoke o1`.",
+        until=SOON,
     )
     assert (plan.awaiting_approval, plan.reconsider_at) == ((), SOON)
 
