@@ -79,9 +79,7 @@ def test_approve_offers_a_longer_span_if_the_turns_do_not_fit(tmp_path):
     with adopted(tmp_path, *names) as site:
         push_memory(site, *names)
 
-        shown = " ".join(
-            site.type("qlop approve --all -y --pass-fuse --for 20s").split()
-        )
+        shown = " ".join(site.type("qlop approve --all -y --pass-fuse --for 20s").split())
         longer = site.type(re.search(r"For more time: `(.*?)`", shown)[1])
         site.sleep_through(5 * 60)
 

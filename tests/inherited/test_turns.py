@@ -88,3 +88,31 @@ def test_single_approvals_in_a_row_are_counted_by_the_fuse(tmp_path):
         tasks = reboots(site, *names)
         assert len(tasks) == 4
         assert all(later.start_at >= task.end_at + 60 for task, later in pairwise(tasks))
+
+
+def test_stop_in_a_window_promises_nothing_and_the_revert_needs_a_person(tmp_path):
+    names = ("erp-app", "mail")
+    window = '{name: night, days: [mon, tue], start: "01:04", end: "01:08"}'
+    with adopted(tmp_path, *names) as site:
+        site.add("erp-app", "{health: [{http: {port: 8080}}], update: {progressDeadline: 3m}}")
+        site.do("guest 104 app needs cores=2", wait_s=30)
+        site.edit("cluster", f"policy: {{timezone: UTC, windows: [{window}]}}")
+        commit(site, names, "cpu: {cores: 1}", "changes: {impact: {reboot: window}}")
+        site.sleep_through(960)
+
+        assert not reboots(site, "mail")
+        assert site.told("Left: mail. The change waits, because erp-app did not come back")
+        assert "Probably done" not in site.type("qlop status")
+
+        commit(site, names, "cpu: {cores: 2}")
+        site.sleep_through(40)
+
+        shown = " ".join(site.type("qlop status").split())
+        assert "No action needed" not in shown
+        assert "git revert" not in shown
+        site.type("qlop report HEAD")
+        assert site.exit_code == 3
+
+        site.type(re.search(r"qlop approve erp-app --emergency[^`]+REASON", shown)[0] + " --yes")
+        site.sleep_through(60)
+        assert site.guest("erp-app").config["cores"] == "2"

@@ -126,7 +126,7 @@ def _with_changes(
         for change in nights.changes
         if change.back_at and at < min(change.back_at, change.opening.until)
     ]
-    changes = {change.guest: change for change in (*left, *_changes(then, guests, at))}
+    changes = {change.guest: change for change in (*left, *_changes(inputs, then, guests, at))}
     in_turn = [name for name, change in changes.items() if change.back_at]
     ordered = [changes[name] for name in sorted(changes.keys() - in_turn)]
     for name, end in turn_order.probable_ends(inputs, in_turn).items():
@@ -138,9 +138,10 @@ def _with_changes(
 
 
 def _changes(
-    then: Plan, guests: Mapping[GuestName, Opening], at: datetime
+    inputs: PlanInput, then: Plan, guests: Mapping[GuestName, Opening], at: datetime
 ) -> Iterator[ScheduledChange]:
     """Yield the changes that a plan has. Those that take a turn have a ``back_at``."""
+    stopped = inputs.history.turn_stop.waiting if inputs.history.turn_stop else {}
     disrupted = {planned.action.subject for planned in then.on_guests if planned.disruption}
     for name, opening in guests.items():
         verdict = then.verdicts[name].verdict if name in then.verdicts else Converged()
@@ -151,7 +152,9 @@ def _changes(
         if isinstance(verdict, Act):
             takes_turn = name in disrupted
         else:
-            takes_turn = obstacle is None or obstacle.reason in _QUESTIONS
+            takes_turn = obstacle is None or (
+                obstacle.reason in _QUESTIONS and name not in stopped
+            )
         yield ScheduledChange(
             guest=name, opening=opening, back_at=at if takes_turn else None, held=obstacle
         )

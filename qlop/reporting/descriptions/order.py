@@ -126,7 +126,7 @@ def what_text(order: Order) -> str:  # noqa: C901, PLR0912 - one case for each o
                 counted(len(actions), "action") if actions else "",
                 ", ".join(sorted(services)),
             ]
-            return f"approve fuse {fuse} ({'; '.join(filter(None, parts)) or 'the manifests are current'})"
+            return f"approve fuse {fuse} ({'; '.join(filter(None, parts)) or 'go on'})"
         case kind.Undelete():
             return f"keep {_guest(order)}"
         case kind.Recreate(empty=empty):

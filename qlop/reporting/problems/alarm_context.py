@@ -93,8 +93,17 @@ def _suspects(status: Status, guest: GuestRecord, at: datetime) -> Iterator[str]
         own = active.commits_of(guest.declared.service) if guest.declared else []
         for commit in own or [active.commit]:
             yield sentence(f"Suspect: {commit_text(commit)}")
-        if len(behind) == 1 and (undo := undo_text(active, active.commit, status)):
+        if len(behind) > 1 or _is_changed_again(status, guest, active):
+            continue
+        if undo := undo_text(active, active.commit, status):
             yield sentence(undo)
+
+
+def _is_changed_again(status: Status, guest: GuestRecord, active: CommitActive) -> bool:
+    """Return whether a later commit waits for the guest. That may be the revert."""
+    later = (other for other in status.open_commits if other.at > active.at)
+    service = guest.declared.service if guest.declared else None
+    return any(service in other.unfinished for other in later)
 
 
 def _events(status: Status, guest: GuestRecord) -> Iterator[_Event]:

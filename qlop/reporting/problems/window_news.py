@@ -117,5 +117,5 @@ def _why_left(guest: SubjectStatus, status: Status) -> str:
     change = status.nights.of(guest.name)
     if change and change.held is None:
         return f"qlop goes on at {utc_text(change.opening.since)}."
-    held = held_in(guest.verdict)
+    held = change.held if change else held_in(guest.verdict)
     return held.message if held and need_of(held) is not Need.INFO else ""

@@ -224,6 +224,12 @@ def is_ordered(builder: PlanBuilder, want: DesiredGuest) -> bool:
     restart = builder.orders.restarts.get(want.replica)
     if restart is not None and restart.vmid == guest.vmid:
         return restart.id not in builder.inputs.history.restarted
+    return awaits_swap(builder, want)
+
+
+def awaits_swap(builder: PlanBuilder, want: DesiredGuest) -> bool:
+    """Return whether a person has ordered a restore or its undo, which replaces this guest."""
+    guest = builder.ownership.owned[want.replica]
     found = guest.vmid, mark_of(guest).generation
     match builder.orders.restores.get(want.replica):
         case Restore(replaces=vmid, generation=generation):

@@ -78,6 +78,11 @@ def _goes_on(builder: PlanBuilder, turn: Turn) -> bool:
 def _why_not_back(builder: PlanBuilder, want: DesiredGuest, turn: Turn) -> str:
     """Return why a guest that should run is not back, empty if it is."""
     inputs = builder.inputs
+    listed = inputs.observed.guests.get(turn.vmid)
+    if listed is not None and not inputs.observed.is_online(listed.node):
+        return f"its node {listed.node} is offline"
+    if listed in builder.ownership.unread:
+        return "qlop can't read it"
     condition, why = readiness_of(builder, want)
     if condition is not Condition.HEALTHY:
         return why or "its health is unknown"

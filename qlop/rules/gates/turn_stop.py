@@ -1,15 +1,20 @@
 """Stop the waiting interruptions after a guest that has not come back, and ask once.
 
 The same change may break the next guest too. So the stop lasts until a person answers, also if
-the guest works again. A later commit for a guest, or a later approval, is an answer for that guest.
+the guest works again. A later approval is an answer for its guest, and so is a later commit that
+gives it another interruption.
 """
 
 from collections.abc import Mapping
 from dataclasses import replace
 
+from qlop.model.formats.stored_text import stored_text
+from qlop.model.guest.impact import Impact
+from qlop.model.guest.option import rule_for
 from qlop.model.history.turn import Turn, TurnStop
 from qlop.model.ids import GuestName
 from qlop.model.messages.text import first_names, sentence
+from qlop.model.plan import reach
 from qlop.model.plan.plan import PlannedAction, TrippedFuse
 from qlop.model.verdict import Held, Hold, held_in
 from qlop.rules.builder import approvals
@@ -65,6 +70,9 @@ def ask(builder: PlanBuilder) -> None:
     stop = builder.turn_stop
     if stop is None or not stop.waiting:
         return
+    for request in [*builder.awaiting_approval.values()]:  # Its approval has lapsed meanwhile.
+        if request.action.subject in stop.waiting:
+            builder.request(replace(request, hints=(*request.hints, sentence(_cause(stop)))))
     names = first_names(sorted(stop.waiting), 8)
     message = f"{sentence(_cause(stop))} So qlop has stopped the interruptions of {names}."
     builder.fuses.append(
@@ -91,10 +99,9 @@ def _still_waits(
         return False
     if first is None:
         held = held_in(builder.verdicts[name].verdict)
-        is_unsettled = held is not None and held.reason is not Hold.APPROVAL
-        return is_unsettled or name in builder.actions
+        return (held is not None and not held.is_refused) or name in builder.actions
     inputs = builder.inputs
-    for planned in builder.actions[name]:
+    for planned in filter(reach.interrupts, builder.actions[name]):
         approval = approvals.approval_of(
             builder.orders, inputs.history, planned.action, inputs.now
         )
@@ -104,8 +111,16 @@ def _still_waits(
 
 
 def _revision(builder: PlanBuilder, name: GuestName) -> str:
+    """Return a digest of the values that interrupt a guest. A new check or tag answers nothing."""
     want = builder.inputs.desired.guests.get(name)
-    return builder.inputs.desired.services[want.service].fingerprint if want else ""
+    if want is None:
+        return ""
+    values = [want.power.value]
+    for key, value in want.options.items():
+        rule = rule_for(want.kind, key)
+        if rule is not None and rule.impact >= Impact.REBOOT:
+            values.append(f"{key}={stored_text(value)}")
+    return fuse.fingerprint_of(values)
 
 
 def _cause(stop: TurnStop) -> str:

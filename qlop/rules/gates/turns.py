@@ -26,7 +26,7 @@ from qlop.rules.builder import power_tasks
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.gates import broken_checks, budgets, turn_end
 from qlop.rules.ownership.marks import mark_of
-from qlop.rules.preconditions.readiness import is_down
+from qlop.rules.preconditions.readiness import fails_all_checks, is_down
 
 _STOPS = power_tasks.SHUTDOWNS | power_tasks.REBOOTS
 _UNRECORDED_FOR = timedelta(minutes=10)
@@ -99,10 +99,9 @@ def _needs_turn(builder: PlanBuilder, planned: PlannedAction) -> bool:
     want = builder.wanted.get((planned.service, planned.index))
     if want is None:
         return True
-    # One check that only reports may have failed for months, while users work.
-    health = builder.inputs.observed.whole_health(guest.vmid)
-    fails_all = health is not None and health.failed and not health.passing
-    return not (fails_all or is_down(builder, want) or budgets.is_ordered(builder, want))
+    if fails_all_checks(builder, want) or is_down(builder, want):
+        return False
+    return not budgets.awaits_swap(builder, want)
 
 
 def _in_order(builder: PlanBuilder, firsts: Mapping[GuestName, PlannedAction]) -> list[GuestName]:
@@ -120,7 +119,8 @@ def _record_begin(builder: PlanBuilder, name: GuestName) -> None:
     worked = False
     if want is not None and want.power is Power.RUNNING:
         works = turn_end.result_of(builder, want, broken_checks.passing(builder, want)).works
-        worked = works not in {Works.NO, Works.UNASKED}
+        is_silent = builder.ownership.owned[want.replica].vmid in builder.inputs.silent_agents
+        worked = works not in {Works.NO, Works.UNASKED} and not is_silent
     chain = []
     for planned in builder.actions[name]:
         is_step = planned.prepares or _needs_turn(builder, planned)

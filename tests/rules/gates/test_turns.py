@@ -9,7 +9,8 @@ import pytest
 from qlop.adapters.journal import record_json
 from qlop.cycle.executor.intent import intended_for
 from qlop.model.action.action_id import approval_key
-from qlop.model.desired.change_policy import ChangePolicy, Update
+from qlop.model.action.verb import verb_of
+from qlop.model.desired.change_policy import ChangeMode, ChangePolicy, Update
 from qlop.model.desired.site_policy import Budget, Policy
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import CheckState, Condition, TcpCheck, health_of
@@ -28,6 +29,7 @@ from qlop.model.orders.orders import (
 )
 from qlop.model.plan import turn_order
 from qlop.model.plan.plan import Plan, PlanInput
+from qlop.model.reading import Unknown
 from qlop.model.verdict import Hold
 from tests import builders as b
 from tests.cycle.planner import planning, three_replicas
@@ -275,9 +277,71 @@ def test_answer_outlasts_its_order() -> None:
 
 def test_later_commit_passes_the_stop() -> None:
     site = after_broken_guest(Site(*"abc"))
-    site.declare_service("c", fingerprint="later")
+    site.declare("c", options={"cores": "6"})
 
     assert answers(site.plan()) == [None, STOPPED, CHANGE]
+
+
+def test_commit_that_interrupts_nobody_does_not_pass_the_stop() -> None:
+    site = after_broken_guest(Site(*"ab"))
+    site.declare_service("b", fingerprint="with a check")
+    site.declare("b", options={"cores": "4", "onboot": "1"})
+
+    assert "reboot" not in {verb_of(planned.action).value for planned in site.plan().on_guests}
+    assert len(site.plan().fuses) == 1
+
+
+def test_ordered_restart_does_not_apply_the_stopped_change() -> None:
+    site = after_broken_guest(Site(*"ab"))
+    site.order(Restart, service="b", index=1, vmid=site.vmids["b"])
+
+    assert planning.answer(site.plan(), "b") == ("restart",)
+
+
+def test_approval_of_a_harmless_change_does_not_pass_the_stop() -> None:
+    site = after_broken_guest(Site(*"ab"))
+    policy = replace(b.ALLOW_ALL_CHANGES, fields={"onboot": ChangeMode.ASK})
+    site.declare("b", options={"cores": "4", "onboot": "1"}, change_policy=policy)
+    site.approve("b")
+
+    assert planning.answer(site.plan(), "b") == ("configure",)
+    assert len(site.plan().fuses) == 1
+
+
+def test_guest_whose_agent_was_silent_before_stops_nothing() -> None:
+    site = Site(*"ab")
+    site.silent = frozenset({site.vmids["a"]})
+    site.carry_out("a")
+    site.plan(DEADLINE_S)
+
+    assert planning.answer(site.plan(), "b") == CHANGE
+
+
+def test_stop_outlasts_the_approval_of_a_guest_and_its_new_request_names_it() -> None:
+    site = Site(*"ab")
+    site.declare("b", change_policy=ChangePolicy())
+    site.approve("b")
+    after_broken_guest(site).orders.clear()
+
+    plan = site.plan()
+
+    assert [fuse.not_back for fuse in plan.fuses] == [("a",)]
+    (request,) = plan.awaiting_approval
+    assert request.hints[-1].startswith("a did not come back")
+
+
+def test_stop_names_the_dead_node_of_its_guest() -> None:
+    site = Site(*"ab")
+    site.carry_out("a")
+    lost = b.guest(site.vmids["a"], name="a", node="pve2", config=Unknown("node pve2 is offline"))
+    nodes = {**site.observed.nodes, "pve2": b.node("pve2", online=False)}
+    guests = {**site.observed.guests, lost.vmid: lost}
+    site.observed = replace(site.observed, guests=guests, nodes=nodes)
+    site.plan(DEADLINE_S)
+
+    (question,) = site.plan().fuses
+
+    assert "its node pve2 is offline" in question.message
 
 
 def test_only_a_later_approval_passes_the_stop() -> None:

@@ -14,7 +14,6 @@ from qlop.model.plan.plan import Plan, PlanInput
 def check_turns(inputs: PlanInput, plan: Plan) -> Iterator[Finding]:
     """Yield the reboots of working guests that would begin a turn too many."""
     orders = in_force(inputs.orders, inputs.now)
-    ordered = orders.restarts.keys() | orders.restores.keys()
     turns = dict(inputs.history.turns)
     turns |= {turn.guest: turn for turn in (plan.seen.turns if plan.seen else ())}
     busy = {turn.service for turn in turns.values() if turn.ended_at is None}
@@ -25,7 +24,7 @@ def check_turns(inputs: PlanInput, plan: Plan) -> Iterator[Finding]:
         if planned.undoes or is_emergency(orders, planned):
             continue
         health = inputs.observed.whole_health(planned.action.vmid)
-        if (planned.service, planned.index) in ordered or _may_be_down(health):
+        if (planned.service, planned.index) in orders.restores or _may_be_down(health):
             continue
         if planned.service not in busy and len(busy) >= limit:
             yield refused(planned, "turn", f"does not wait for {', '.join(sorted(busy))}")
