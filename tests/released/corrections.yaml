@@ -82,3 +82,10 @@
     A commit that waits only for a time, such as a window, gives the exit code 2 at once, and a failed one gives 1. Both gave 3.
   step: >-
     Let the job pass with the exit code 2, as the recipes do, unless its next step needs the complete change.
+
+- concerns: >-
+    **Approvals:** scripts that approve long before the change can begin
+  gain: >-
+    No approval for now interrupts a guest hours later.
+  step: >-
+    If more than an hour can pass until `qlop apply` or the end of a suspension, add `--for` to `qlop approve`. Stored approvals keep their ends.

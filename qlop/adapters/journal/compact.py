@@ -1,8 +1,8 @@
 """Choose the journal records that can be deleted without changing the history.
 
 Without them, the records still fold to the same ``History``. Only four things may differ: how
-often old actions were tried, repeated or not sent, old turns, old steps of healing and of copies, when an old
-schedule began, and results that matter only to an observation that is still running.
+often old actions were tried, repeated or not sent, old turns, old steps of healing and of copies,
+when an old schedule began, and results that matter only to an observation that is still running.
 """
 
 from collections.abc import Container, Iterator, Mapping, Sequence

@@ -427,6 +427,11 @@ class Observed:
         """Return the health by all checks. ``works.result_of`` says what it means."""
         return self.reported_health.get(vmid) or self.health.get(vmid)
 
+    def fails_all_checks(self, vmid: VmId) -> bool:
+        """Return whether a guest is down. One check that only reports may fail while users work."""
+        health = self.whole_health(vmid)
+        return health is not None and bool(health.failed) and not health.passing
+
     @property
     def disabled(self) -> Mapping[StorageId, DisabledStorage]:
         """Return the storages for backups that are known to be disabled."""

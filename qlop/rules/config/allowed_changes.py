@@ -54,7 +54,6 @@ from qlop.rules.config import (
 from qlop.rules.data.disk_data import DiskData
 from qlop.rules.ownership import marks
 from qlop.rules.ownership.ownership import needs_hardware_id
-from qlop.rules.preconditions.readiness import fails_all_checks
 from qlop.rules.reverts import recording
 
 _OVERWRITES_NOTES = (
@@ -502,7 +501,8 @@ def _window_hold(builder: PlanBuilder, want: DesiredGuest, step: ProposedAction)
     message = f"{message}. The next window opens at {utc_text(opens_at)}."
     now = f"To do it now: `qlop approve {want.name} --emergency --for 1h -r REASON`."
     remedy = " ".join((now, *step.hints))
-    if fails_all_checks(builder, want):  # The change may be the revert of what has broken it.
+    if builder.inputs.observed.fails_all_checks(step.action.vmid):
+        # The change may be the revert of what has broken the guest.
         remedy = f"The guest does not work. {remedy}"
         return Held(reason=Hold.WINDOW, message=message, remedy=remedy, is_stuck=True)
     return Held(

@@ -26,7 +26,7 @@ from qlop.rules.builder import power_tasks
 from qlop.rules.builder.plan_builder import PlanBuilder
 from qlop.rules.gates import broken_checks, budgets, turn_end
 from qlop.rules.ownership.marks import mark_of
-from qlop.rules.preconditions.readiness import fails_all_checks, is_down
+from qlop.rules.preconditions.readiness import is_down
 
 _STOPS = power_tasks.SHUTDOWNS | power_tasks.REBOOTS
 _UNRECORDED_FOR = timedelta(minutes=10)
@@ -99,7 +99,7 @@ def _needs_turn(builder: PlanBuilder, planned: PlannedAction) -> bool:
     want = builder.wanted.get((planned.service, planned.index))
     if want is None:
         return True
-    if fails_all_checks(builder, want) or is_down(builder, want):
+    if builder.inputs.observed.fails_all_checks(guest.vmid) or is_down(builder, want):
         return False
     return not budgets.awaits_swap(builder, want)
 

@@ -144,13 +144,6 @@ def is_down(builder: PlanBuilder, want: DesiredGuest) -> bool:
     return condition_of(builder, want)[0] is Condition.UNHEALTHY
 
 
-def fails_all_checks(builder: PlanBuilder, want: DesiredGuest) -> bool:
-    """Return whether no check passes. One that only reports may fail for months, while users work."""
-    guest = builder.ownership.owned.get(want.replica)
-    health = builder.inputs.observed.whole_health(guest.vmid) if guest is not None else None
-    return health is not None and bool(health.failed) and not health.passing
-
-
 def is_uncertain(builder: PlanBuilder, want: DesiredGuest) -> bool:
     """Return whether a guest was checked and its health is still unknown."""
     guest = builder.ownership.owned.get(want.replica)

@@ -15,7 +15,8 @@ def check_turns(inputs: PlanInput, plan: Plan) -> Iterator[Finding]:
     """Yield the reboots of working guests that would begin a turn too many."""
     orders = in_force(inputs.orders, inputs.now)
     turns = dict(inputs.history.turns)
-    turns |= {turn.guest: turn for turn in (plan.seen.turns if plan.seen else ())}
+    if plan.seen is not None:
+        turns |= {turn.guest: turn for turn in plan.seen.turns}
     busy = {turn.service for turn in turns.values() if turn.ended_at is None}
     limit = inputs.desired.cluster.policy.budget.cluster or 1
     for planned in plan.on_guests:
