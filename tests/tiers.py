@@ -48,6 +48,9 @@ ALWAYS = (
     "laws/needed_guests/test_needed_guests.py::test_restart_ends[dns-containers]",
     "laws/needed_guests/test_needed_guests.py::test_guests_of_a_dead_node_are_restored[git-containers]",
     "laws/needed_guests/test_needed_guests.py::test_all_run_after_a_power_cut[qlop-starts-containers]",
+    "laws/night/test_night.py::test_fixed_day[two-controllers-and-a-kill]",
+    "laws/night/test_night.py::test_fixed_day[more-than-the-fuse-allows]",
+    "laws/night/test_night.py::test_fixed_day[approved-while-suspended]",
     "laws/outcomes/test_outcomes.py::test_each_key_of_a_service_has_a_case",
     "laws/blindness/test_commands.py::test_each_recovery_command_is_tried",
 )

@@ -1,0 +1,1 @@
+"""The law of the night: what qlop does at night is what it said by day."""
