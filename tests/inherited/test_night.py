@@ -62,6 +62,7 @@ def test_fuse_of_the_night_is_asked_and_answered_by_day(tmp_path):
         form, view = {"kind": "fuse", "target": fuse["fingerprint"]}, site.view()
         (by_button,) = page_orders.orders_of(form, None, view.status, by="sari", now=view.now)
 
+        assert approve in " ".join(site.type("qlop report HEAD").split())
         assert document(site, "report HEAD")["awaits_person"]
         assert site.exit_code == 3
 

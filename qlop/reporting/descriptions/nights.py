@@ -28,6 +28,7 @@ def schedule_texts(changes: Iterable[ScheduledChange]) -> Iterator[tuple[Opening
             parts.append(f"{lead}: {_names(fitting)}. Probably done at {utc_text(back_at)}.")
         if late := [change for change in turns if not change.fits]:
             parts.append(f"Probably no time is left for {_names(late)}.")
+            parts.append("qlop may have to ask again for the rest.")
         if quiet := [change for change in group if not (change.back_at or change.held)]:
             parts.append(f"Changed without an interruption: {_names(quiet)}.")
         if held := [change for change in group if change.held and not change.back_at]:

@@ -40,7 +40,7 @@ from qlop.model.text.markdown import escaped, folded
 from qlop.model.text.markdown import table as markdown_table
 from qlop.model.times.local_time import utc_text, with_local_times
 from qlop.model.value_class import value_class
-from qlop.model.verdict import Held, held_in
+from qlop.model.verdict import Held, Hold, held_in
 from qlop.reporting.descriptions.commit import commit_text, undo_text
 from qlop.reporting.render import history
 from qlop.reporting.render.guest_addresses import current_text
@@ -205,6 +205,9 @@ def report(
     waiting = {guest.name: guest for guest in subjects if guest.name in names}
     silent = unbooted(active, status) if status is not None else ()
     problems = {name: _problem(one, is_silent=name in silent) for name, one in waiting.items()}
+    for name, remedy in _foreseen_questions(status).items():
+        if name in problems:
+            problems[name] += f" It needs an answer by then. {remedy}"
     present = [*map(GuestRecords(status).of, subjects)] if status is not None else []
     guests = _guests(attempts, _downtimes(later, caused, done_at, restarts), problems, present)
     boots = _boots(attempts, status) if status is not None else {}
@@ -272,6 +275,16 @@ def _with_result(
         return found
     at = commit_result.awaited_time(unfinished, status, own_questions(left, status))
     return replace(found, scheduled_at=at)
+
+
+def _foreseen_questions(status: Status | None) -> dict[GuestName, str]:
+    """Return how to answer, for each guest whose change would meet a question at its time."""
+    changes = status.nights.changes if status is not None else ()
+    questions = {}
+    for change in changes:
+        if change.held is not None and change.held.reason in {Hold.FUSE, Hold.APPROVAL}:
+            questions[change.guest] = change.held.remedy
+    return questions
 
 
 def _waits_for_person(found: CommitReport) -> bool:

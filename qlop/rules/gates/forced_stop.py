@@ -140,8 +140,10 @@ def instead_of(builder: PlanBuilder, failed: ActionId, guest: ObservedGuest) -> 
     if again_at <= inputs.now and not is_approved:
         return None
     builder.replan_at(again_at)
+    when = "in a window after" if name in builder.in_windows else "at"
     other = (
-        f"Or shut it down yourself. Otherwise qlop goes on without force at {utc_text(again_at)}."
+        "Or shut it down yourself. Otherwise qlop goes on without force"
+        f" {when} {utc_text(again_at)}."
     )
     return _ask(builder, name, guest, f"The guest did not shut down: {error}.", other)
 

@@ -197,7 +197,9 @@ def _disruption_fuse(
     if unseen:
         more = f" Up to {unseen} more are locked, offline or unreadable, and may follow."
     if queued:
-        more += f" They take turns with {first_names(sorted(queued), 5)}."
+        more += (
+            f" The guests that take turns with them count too: {first_names(sorted(queued), 5)}."
+        )
     return TrippedFuse(
         fingerprint=fingerprint_of(disruptions),
         message=f"This plan would {' and '.join(parts)} of {owned} guests.{more} The safety limit"

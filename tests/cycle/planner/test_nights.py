@@ -132,6 +132,7 @@ def test_text_names_the_window_the_order_and_what_does_not_fit():
     assert text == (
         "Window night, 2026-11-25 02:00 UTC to 2026-11-25 02:05 UTC. Interrupted in this order:"
         " a, b. Probably done at 2026-11-25 02:06 UTC. Probably no time is left for c."
+        " qlop may have to ask again for the rest."
     )
 
 
