@@ -101,6 +101,7 @@ def test_stop_in_a_window_promises_nothing_and_the_revert_needs_a_person(tmp_pat
         site.sleep_through(960)
 
         assert not reboots(site, "mail")
+        assert site.told("Down: erp-app (changed, rebooted).")
         assert site.told("Left: mail. The change waits, because erp-app did not come back")
         assert "Probably done" not in site.type("qlop status")
 

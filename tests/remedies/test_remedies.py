@@ -452,6 +452,7 @@ ON_THE_INHERITED_SITE = (
     "gates/forced_stop: qm started",
     "gates/forced_stop: qm stopped",
     "gates/guest_copies: qlop approve",
+    "gates/turn_stop: qlop approve",
     "healing/ordered_restarts: qlop restart",
     "protections/checks/services: ha-manager crm-command",
     "replacement/unsaved_disks: commands",

@@ -75,8 +75,8 @@ def _summary(
     guests: Collection[SubjectStatus], since: datetime, status: Status, read: Records
 ) -> tuple[str, tuple[str, ...]]:
     """Return the counts, and a line for all guests with the same result and reason."""
-    facts = _facts(since, status, read)
     down = {record.name for record in GuestRecords(status).unusual if record.outage}
+    facts = _facts(since, status, read, down)
     rows = {word: defaultdict[str, list[str]](list) for word in ("down", "left", "done")}
     for guest in guests:
         told = ", ".join(dict.fromkeys(facts[guest.name]))
@@ -98,15 +98,17 @@ def _summary(
     return ", ".join(counts), tuple(lines)
 
 
-def _facts(since: datetime, status: Status, read: Records) -> defaultdict[str, list[str]]:
-    """Return what qlop has done to each guest, and how long the guest was down."""
+def _facts(
+    since: datetime, status: Status, read: Records, down: Collection[str]
+) -> defaultdict[str, list[str]]:
+    """Return what qlop has done to each guest, and its downtime unless it is still ``down``."""
     facts = defaultdict[str, list[str]](list)
     for deed in status.deeds or ():
         if deed.at >= since:
             facts[deed.subject].append(deed.what)
     downtimes = defaultdict[str, timedelta](timedelta)
     for interruption in interruptions(read(Selection(since=since))):
-        if interruption.began_at >= since:
+        if interruption.began_at >= since and interruption.guest not in down:
             downtimes[interruption.guest] += interruption.duration
     for name, downtime in downtimes.items():
         facts[name].append(f"down for {duration_text(downtime)}")

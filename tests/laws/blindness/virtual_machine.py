@@ -8,6 +8,7 @@ import asyncio
 import contextlib
 import functools
 import io
+import os
 import sys
 import time
 import types
@@ -177,6 +178,7 @@ class Machine:
             patch.setattr(SystemIds, "__init__", seed_next)
             patch.setattr(asyncio.events, "new_event_loop", lambda: _Loop(self))
             patch.setattr(log, "set_up", lambda **_: None)
+            patch.setattr(os, "fsync", lambda _: None)  # This machine never loses its power.
             patch.setattr(sys, "stdin", io.StringIO())
             patch.setenv("QLOP_CONFIG", str(self.root / "qlop.yaml"))
             patch.setenv("QLOP_API_TOKEN_SECRET", self._secret)
