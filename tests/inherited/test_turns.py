@@ -117,3 +117,23 @@ def test_stop_in_a_window_promises_nothing_and_the_revert_needs_a_person(tmp_pat
         site.type(re.search(r"qlop approve erp-app --emergency[^`]+REASON", shown)[0] + " --yes")
         site.sleep_through(60)
         assert site.guest("erp-app").config["cores"] == "2"
+
+
+def test_window_that_opens_with_a_backup_job_leaves_no_vm_off(tmp_path):
+    window = '{name: night, days: [mon], start: "01:04", end: "02:00"}'
+    with adopted(tmp_path, "erp-app") as site:
+        site.in_api(
+            "POST", "/cluster/backup", id="late", schedule="01:04", storage="nas", vmid="104"
+        )
+        site.do("guest 104 backup stall")
+        site.edit("cluster", f"policy: {{timezone: UTC, windows: [{window}]}}")
+        commit(site, ("erp-app",), "cpu: {cores: 3}", "changes: {impact: {reboot: window}}")
+        site.sleep_through(200)
+
+        assert site.guest("erp-app").config["lock"] == "backup"
+        assert not reboots(site, "erp-app")
+
+        site.do("guest 104 backup flow", wait_s=120)
+
+        assert [task.exit for task in reboots(site, "erp-app")] == ["OK"]
+        assert site.guest("erp-app").is_running

@@ -9,6 +9,7 @@ from dataclasses import replace
 from datetime import datetime
 
 from qlop.cycle.planner import later_input, openings, planner
+from qlop.model.desired.change_policy import Update
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
@@ -27,6 +28,12 @@ OPENINGS_MAX = 8
 """Each costs a plan. Later ones are foreseen when the first ones have passed."""
 _QUEUED = frozenset({Hold.FUSE, Hold.TURN, Hold.BUDGET, Hold.ROLLOUT, Hold.DEPENDENCY})
 _QUESTIONS = frozenset({Hold.FUSE, Hold.APPROVAL})
+_SLACK = Update().progress_deadline
+_COVERED = Held(
+    reason=Hold.SUSPENDED,
+    message="A planned suspension covers all of that time.",
+    remedy="Choose another time for the change or the suspension. `qlop status --all` lists the orders.",
+)
 
 
 def foresee(inputs: PlanInput, plan: Plan, before: Nights) -> Nights:
@@ -50,12 +57,17 @@ def foresee(inputs: PlanInput, plan: Plan, before: Nights) -> Nights:
             guests = openings.of_plan(inputs, then).get(at, {}) | guests
         nights = _with_changes(nights, inputs, then, guests, at)
         nights = _with_questions(nights, nights.shown_in(plan), then, at)
-    return nights
+    changes = [*nights.changes]
+    for name, opening in openings.covered(inputs, plan).items():
+        if nights.of(name) is None:
+            changes.append(ScheduledChange(guest=name, opening=opening, held=_COVERED))
+    return replace(nights, changes=tuple(changes))
 
 
 def _done_by(nights: Nights, at: datetime) -> set[GuestName]:
+    """Return the guests that a later fuse will not count, even after a slow boot."""
     done = (change for change in nights.changes if change.fits)
-    return {change.guest for change in done if (change.back_at or at) <= at}
+    return {change.guest for change in done if not change.back_at or change.back_at + _SLACK <= at}
 
 
 def _basis(

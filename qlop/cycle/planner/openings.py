@@ -11,7 +11,7 @@ from qlop.model.orders.orders import ACKNOWLEDGED_FOR, APPROVED_FOR, Approve, Fr
 from qlop.model.plan import missing_zone
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.times.windows import Blackout, Opening, Window, is_open, next_change
-from qlop.model.verdict import Held, Hold
+from qlop.model.verdict import Held, Hold, held_in
 from qlop.rules.builder.approvals import is_used
 
 Openings = dict[datetime, dict[GuestName, Opening]]
@@ -25,6 +25,19 @@ def of_plan(inputs: PlanInput, plan: Plan) -> Openings:
     for name, next_opening in _waits(inputs, plan):
         if opening := _first_free(inputs, plan, name, next_opening):
             found.setdefault(opening.since, {}).setdefault(name, opening)
+    return found
+
+
+def covered(inputs: PlanInput, plan: Plan) -> dict[GuestName, Opening]:
+    """Return the guests that seem to wait for a time, although an order will hold them for all of it."""
+    found = {}
+    for name, next_opening in _waits(inputs, plan):
+        held = held_in(plan.verdicts[name].verdict) if name in plan.verdicts else None
+        opening = next_opening(inputs.now)
+        if opening is None or held is None or held.reason is not Hold.WINDOW:
+            continue
+        if _first_free(inputs, plan, name, next_opening) is None:
+            found[name] = opening
     return found
 
 

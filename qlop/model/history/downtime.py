@@ -37,15 +37,23 @@ def interruptions(records: Iterable[JournalRecord]) -> tuple[Interruption, ...]:
     """Return the interruptions that have ended, oldest first."""
     intended: dict[tuple[ActionId, int], Intended] = {}
     stopped: dict[GuestName, Intended] = {}
+    half_rebooted: dict[GuestName, Intended] = {}
     found = []
     for record in records:
         if isinstance(record, Intended):
             intended[record.action, record.attempt] = record
-        if not isinstance(record, Finished) or record.outcome is not Outcome.SUCCEEDED:
+        if not isinstance(record, Finished):
             continue
         action = intended.get((record.action, record.attempt))
         if action is None:
             continue
+        if record.outcome is not Outcome.SUCCEEDED:
+            if record.without_effect and action.verb is Verb.REBOOT:
+                half_rebooted[action.subject] = action
+            continue
+        reboot = half_rebooted.pop(action.subject, None)
+        if reboot is not None and action.verb is Verb.START:  # So the reboot had left it off.
+            stopped.setdefault(action.subject, reboot)
         if action.verb is Verb.SHUTDOWN:
             stopped.setdefault(action.subject, action)
             continue

@@ -9,6 +9,8 @@ from qlop.model.plan.plan import PlanInput
 
 USUAL_TURN = timedelta(minutes=3)
 """A shutdown, a boot and the first checks of a guest that has had no turn yet."""
+_SHORTEST_TURN = timedelta(minutes=1)
+"""The last turn may have needed no boot."""
 
 
 def in_order(desired: Desired, names: Iterable[GuestName]) -> list[GuestName]:
@@ -33,7 +35,7 @@ def probable_time(inputs: PlanInput, name: GuestName) -> timedelta:
     last = inputs.history.turns.get(name)
     if last is None or last.ended_at is None or not last.is_back:
         return USUAL_TURN
-    return max(last.ended_at - last.began_at, timedelta())
+    return max(last.ended_at - last.began_at, _SHORTEST_TURN)
 
 
 def probable_ends(inputs: PlanInput, names: Iterable[GuestName]) -> dict[GuestName, timedelta]:

@@ -1,6 +1,7 @@
 """Describe the changes that wait for a time: their window, their order, and what does not fit."""
 
 from collections.abc import Iterable, Iterator
+from datetime import datetime
 
 from qlop.model.messages.text import first_names
 from qlop.model.plan.nights import ScheduledChange
@@ -12,12 +13,14 @@ NAMES_MAX = 30
 """JSON has all names."""
 
 
-def schedule_texts(changes: Iterable[ScheduledChange]) -> Iterator[tuple[Opening, str]]:
-    """Yield each opening with its text."""
-    by_opening: dict[Opening, list[ScheduledChange]] = {}
+def schedule_texts(changes: Iterable[ScheduledChange]) -> Iterator[str]:
+    """Yield the text of each opening. Those that begin together share their turns, and one text."""
+    by_begin: dict[datetime, list[ScheduledChange]] = {}
     for change in changes:
-        by_opening.setdefault(change.opening, []).append(change)
-    for opening, group in by_opening.items():
+        by_begin.setdefault(change.opening.since, []).append(change)
+    for group in by_begin.values():
+        windows = (change.opening for change in group if change.opening.name)
+        opening = max(windows, key=lambda window: window.until, default=group[0].opening)
         turns = [change for change in group if change.back_at]
         if not opening.name and len(turns) < 2 and all(change.fits for change in turns):
             continue  # The hold of the guest has the time.
@@ -33,7 +36,7 @@ def schedule_texts(changes: Iterable[ScheduledChange]) -> Iterator[tuple[Opening
             parts.append(f"Changed without an interruption: {_names(quiet)}.")
         if held := [change for change in group if change.held and not change.back_at]:
             parts.append(f"Held: {_names(held)}.")
-        yield opening, " ".join(parts)
+        yield " ".join(parts)
 
 
 def span_text(opening: Opening) -> str:

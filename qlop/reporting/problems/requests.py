@@ -81,14 +81,14 @@ def fuses(status: Status) -> Problems:
 
 
 def schedule(status: Status) -> Problems:
-    """Yield the order of the changes at each opening."""
-    for opening, text in schedule_texts(status.nights.changes):
+    """Yield the order of the changes at all openings. As one item, the status hides none of them."""
+    if texts := [*schedule_texts(status.nights.changes)]:
         yield Problem(
-            key=f"schedule/{opening.name}/{opening.until.isoformat()}",
+            key="schedule",
             code="schedule",
             need=Need.INTENDED,
             proof=Proof.CLUSTER,
-            message=text,
+            message=" ".join(texts),
         )
 
 

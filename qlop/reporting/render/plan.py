@@ -130,7 +130,7 @@ def plan_lines(
         if some := [one for one in held if NEED_WORDS[need_of(one[1])][0] == word]:
             title = line(Span(f"{word.capitalize()}:", Tone.STRONG))
             lines += [title, *_held_lines(some, plan), line()]
-    for _, text in schedule_texts(schedule):
+    for text in schedule_texts(schedule):
         lines += [line(Span("Schedule: ", Tone.STRONG), text), line()]
     if shown := beyond_plan(outcomes):
         lines += [*outcome_lines(shown), line()]

@@ -118,7 +118,7 @@ def _plan(preview: Preview, plan: Plan) -> list[str]:
         lines += [f"**Fuse:** {escaped(fuse_text(fuse))} {command}", ""]
     for fuse in preview.expected_fuses:
         lines += [f"**Fuse:** {escaped(expected_fuse_text(fuse))}", ""]
-    for _, text in schedule_texts(preview.schedule):
+    for text in schedule_texts(preview.schedule):
         lines += [f"**Schedule:** {escaped(text)}", ""]
     verdicts = [one for one in plan.all_verdicts if not _is_detail(one, found)]
     lines += _held_lines(plan, (one for one in verdicts if one.subject not in found.earlier_holds))

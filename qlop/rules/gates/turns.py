@@ -24,7 +24,7 @@ from qlop.model.plan.plan import PlannedAction
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder import power_tasks
 from qlop.rules.builder.plan_builder import PlanBuilder
-from qlop.rules.gates import broken_checks, budgets, turn_end
+from qlop.rules.gates import broken_checks, budgets, due_backup, turn_end
 from qlop.rules.ownership.marks import mark_of
 from qlop.rules.preconditions.readiness import is_down
 
@@ -54,11 +54,17 @@ def give(builder: PlanBuilder) -> dict[Turn, str]:
         first = firsts[name]
         taken = {*services.values()}
         is_free = len(taken) < turn_order.at_once(inputs.desired) and not failed
-        if is_free or first.service in taken or has_begun(builder, first):
+        if has_begun(builder, first):
+            held = None
+        elif is_free or first.service in taken:
+            held = due_backup.hold_of(builder, inputs.observed.guests[first.action.vmid])
+        else:
+            held = _waiting(sorted(services))
+        if held is None:
             services[name] = first.service
             _record_begin(builder, name)
         else:
-            builder.hold_from(name, first.id, _waiting(sorted(services)))
+            builder.hold_from(name, first.id, held)
     return failed
 
 

@@ -77,7 +77,7 @@ def starts(found):
 
 
 def texts(found):
-    return [text for _, text in schedule_texts(found.changes)]
+    return [*schedule_texts(found.changes)]
 
 
 def test_foreseen_fuse_is_the_one_that_trips():
@@ -112,7 +112,9 @@ def test_changes_by_day_are_neither_held_nor_counted_nor_released():
     assert reboots(planner.plan(given(many, answer(fuse)))) == []
 
 
-@pytest.mark.parametrize(("second", "held"), [("03:00", []), ("02:04", ["bcdef"])])
+@pytest.mark.parametrize(
+    ("second", "held"), [("02:24", []), ("02:18", ["bcdef"]), ("02:04", ["abcdef"])]
+)
 def test_later_window_counts_what_the_earlier_one_has_left(second, held):
     found = foreseen(site(*[NIGHT] * 3, *[window(second, name="late")] * 3))
 
@@ -240,3 +242,32 @@ def test_question_follows_a_guest_that_has_moved():
     (fuse,) = foreseen(moved, foreseen(inputs)).fuses
 
     assert plan_at(given(moved, answer(fuse)), at("02:00")).fuses == ()
+
+
+def approved_for(inputs, name, since, until):
+    (request,) = (
+        ask for ask in planner.plan(inputs).awaiting_approval if ask.action.subject == name
+    )
+    fields = head() | {"until": until}
+    return Approve(**fields, action=approval_key(request.action), since=since)
+
+
+def test_guest_that_is_approved_for_a_window_is_in_its_order():
+    inputs = site(NIGHT, ChangeMode.ASK, NIGHT)
+
+    (text,) = texts(foreseen(given(inputs, approved_for(inputs, "b", at("02:00"), at("05:00")))))
+
+    assert text.startswith("Window night")
+    assert "in this order: a, b, c." in text
+
+
+@pytest.mark.parametrize(("end", "need"), [("04:00", Need.PERSON), ("02:30", Need.INTENDED)])
+def test_suspension_over_all_of_the_approved_time_needs_a_person_by_day(end, need):
+    inputs = site(ChangeMode.ASK)
+    scope = Scope(kind=ScopeKind.GUEST, name="a")
+    suspension = Suspend(**head() | {"until": at(end)}, scope=scope, since=at("01:00"))
+    inputs = given(inputs, approved_for(inputs, "a", at("02:00"), at("03:00")), suspension)
+
+    shown = foreseen(inputs).shown_in(planner.plan(inputs))
+
+    assert need_of(shown.verdicts["a"].verdict) is need

@@ -63,3 +63,21 @@ def test_usual_downtime_is_the_median_of_the_last_ones() -> None:
     ]
 
     assert usual_downtimes(records) == {WEB: timedelta(seconds=40)}
+
+
+@pytest.mark.parametrize(
+    ("verb", "without_effect", "then", "seconds"),
+    [
+        (Verb.REBOOT, True, Verb.START, [500]),
+        (Verb.REBOOT, True, Verb.REBOOT, [20]),
+        (Verb.REBOOT, False, Verb.START, []),
+        (Verb.RESIZE, True, Verb.START, []),
+    ],
+)
+def test_reboot_that_left_its_guest_off_counts_until_the_start(
+    verb, without_effect, then, seconds
+):
+    intended, failed = done(verb, 0, 130, outcome=Outcome.FAILED)
+    records = (intended, replace(failed, without_effect=without_effect), *done(then, 480, 20))
+
+    assert [found.duration.total_seconds() for found in interruptions(records)] == seconds
