@@ -191,8 +191,10 @@ def _with_questions(nights: Nights, asked: Plan, then: Plan, at: datetime) -> Ni
     known = {planned.id for planned in asked.awaiting_approval}
     requests = []
     for planned in then.awaiting_approval:
-        if isinstance(planned, PlannedAction) and planned.id not in known:
-            if opening := spans.get(planned.action.subject):
-                hint = f"An approval is for the change at {utc_text(opening.since)}, not earlier."
-                requests.append(replace(planned, opening=opening, hints=(*planned.hints, hint)))
+        # People suspend a guest to work by hand, and may undo that work before the end.
+        if not isinstance(planned, PlannedAction) or planned.id in known or planned.is_by_hand:
+            continue
+        if opening := spans.get(planned.action.subject):
+            hint = f"An approval is for the change at {utc_text(opening.since)}, not earlier."
+            requests.append(replace(planned, opening=opening, hints=(*planned.hints, hint)))
     return replace(nights, fuses=(*nights.fuses, *fuses), requests=(*nights.requests, *requests))
