@@ -137,3 +137,19 @@ def test_window_that_opens_with_a_backup_job_leaves_no_vm_off(tmp_path):
 
         assert [task.exit for task in reboots(site, "erp-app")] == ["OK"]
         assert site.guest("erp-app").is_running
+
+
+def test_apply_outlasts_the_start_of_a_backup_job(tmp_path):
+    with adopted(tmp_path, "erp-app") as site:
+        site.in_api(
+            "POST", "/cluster/backup", id="late", schedule="01:05", storage="nas", vmid="104"
+        )
+        site.stop_daemon()
+        site.sleep_through(30)
+        commit(site, ("erp-app",), "cpu: {cores: 3}", AT_ONCE)
+
+        site.type("qlop apply", "y")
+
+        (reboot,) = reboots(site, "erp-app")
+        assert reboot.start_at >= site.now().replace(minute=6, second=0, microsecond=0).timestamp()
+        assert site.exit_code == 0

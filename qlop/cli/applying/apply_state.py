@@ -108,11 +108,14 @@ def _acted_on(name: str) -> str:
 
 
 def _awaits_turn(result: CycleResult) -> bool:
-    """Return whether a guest waits for a turn that has begun. Such a turn always ends."""
+    """Return whether a guest waits for a turn that has begun, or for a time. Both always end."""
     turns = result.inputs.history.turns.values() if result.inputs else ()
-    holds = (held_in(subject.verdict) for subject in result.status.subjects)
-    is_awaited = any(held is not None and held.reason is Hold.TURN for held in holds)
-    return is_awaited and any(turn.ended_at is None for turn in turns)
+    has_begun = any(turn.ended_at is None for turn in turns)
+    for subject in result.status.subjects:
+        held = held_in(subject.verdict)
+        if held is not None and held.reason is Hold.TURN and (has_begun or held.until):
+            return True
+    return False
 
 
 def _is_on_trial(subject: SubjectStatus | ObjectStatus) -> bool:

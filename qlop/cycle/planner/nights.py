@@ -6,7 +6,7 @@ because nobody knows the rest. So the gates themselves give each answer.
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import replace
-from datetime import datetime
+from datetime import datetime, timedelta
 
 from qlop.cycle.planner import later_input, openings, planner
 from qlop.model.desired.change_policy import Update
@@ -44,7 +44,7 @@ def foresee(inputs: PlanInput, plan: Plan, before: Nights) -> Nights:
         guests = waits[at]
         then = plan
         if at > inputs.now:
-            done = _done_by(nights, at) - guests.keys()
+            done = _done_by(nights, at, inputs.now) - guests.keys()
             basis = _basis(inputs, plan, waits, done)
             old_basis, then = before.plans.get(at, (None, plan))
             if basis != old_basis or any(map(_has_other_cause, before.changes)):
@@ -64,10 +64,14 @@ def foresee(inputs: PlanInput, plan: Plan, before: Nights) -> Nights:
     return replace(nights, changes=tuple(changes))
 
 
-def _done_by(nights: Nights, at: datetime) -> set[GuestName]:
-    """Return the guests that a later fuse will not count, even after a slow boot."""
-    done = (change for change in nights.changes if change.fits)
-    return {change.guest for change in done if not change.back_at or change.back_at + _SLACK <= at}
+def _done_by(nights: Nights, at: datetime, now: datetime) -> set[GuestName]:
+    """Return the guests that a later fuse will not count. By day, this allows for a slow boot."""
+    done = set()
+    for change in nights.changes:
+        slack = _SLACK if change.opening.since > now else timedelta()
+        if change.fits and (change.back_at is None or change.back_at + slack <= at):
+            done.add(change.guest)
+    return done
 
 
 def _basis(

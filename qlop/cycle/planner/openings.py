@@ -36,7 +36,7 @@ def covered(inputs: PlanInput, plan: Plan) -> dict[GuestName, Opening]:
         opening = next_opening(inputs.now)
         if opening is None or held is None or held.reason is not Hold.WINDOW:
             continue
-        if _first_free(inputs, plan, name, next_opening) is None:
+        if name in inputs.desired.guests and not _first_free(inputs, plan, name, next_opening):
             found[name] = opening
     return found
 

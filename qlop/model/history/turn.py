@@ -34,4 +34,4 @@ class TurnStop:
     guest: GuestName
     reason: str
     waiting: Mapping[GuestName, str]
-    """The guests whose interruptions waited then, each with a digest of its wanted values."""
+    """The guests whose interruptions waited then, each with the revision that it waited for."""

@@ -19,14 +19,13 @@ def schedule_texts(changes: Iterable[ScheduledChange]) -> Iterator[str]:
     for change in changes:
         by_begin.setdefault(change.opening.since, []).append(change)
     for group in by_begin.values():
-        windows = (change.opening for change in group if change.opening.name)
-        opening = max(windows, key=lambda window: window.until, default=group[0].opening)
+        windows = dict.fromkeys(change.opening for change in group if change.opening.name)
         turns = [change for change in group if change.back_at]
-        if not opening.name and len(turns) < 2 and all(change.fits for change in turns):
+        if not windows and len(turns) < 2 and all(change.fits for change in turns):
             continue  # The hold of the guest has the time.
-        parts = [f"{span_text(opening)}."]
+        parts = [f"{span_text(opening)}." for opening in windows or [group[0].opening]]
         if fitting := [change for change in turns if change.fits]:
-            back_at = max(change.back_at or opening.since for change in fitting)
+            back_at = max(change.back_at or change.opening.since for change in fitting)
             lead = "Interrupted in this order" if len(fitting) > 1 else "Interrupted"
             parts.append(f"{lead}: {_names(fitting)}. Probably done at {utc_text(back_at)}.")
         if late := [change for change in turns if not change.fits]:

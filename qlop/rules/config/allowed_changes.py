@@ -13,6 +13,7 @@ from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.device import CLOUD_INIT_VOLUME
 from qlop.model.guest.guest import Power
 from qlop.model.guest.impact import Impact
+from qlop.model.ids import VmId
 from qlop.model.messages.text import sentence
 from qlop.model.observed.state import GuestConfig, ObservedGuest
 from qlop.model.orders.orders import approval_id
@@ -501,13 +502,25 @@ def _window_hold(builder: PlanBuilder, want: DesiredGuest, step: ProposedAction)
     message = f"{message}. The next window opens at {utc_text(opens_at)}."
     now = f"To do it now: `qlop approve {want.name} --emergency --for 1h -r REASON`."
     remedy = " ".join((now, *step.hints))
-    if builder.inputs.observed.fails_all_checks(step.action.vmid):
-        # The change may be the revert of what has broken the guest.
+    if _is_broken(builder, want, step.action.vmid):  # The change may be the revert of the cause.
         remedy = f"The guest does not work. {remedy}"
         return Held(reason=Hold.WINDOW, message=message, remedy=remedy, is_stuck=True)
     return Held(
         reason=Hold.WINDOW, message=message, remedy=f"No action needed. {remedy}", until=opens_at
     )
+
+
+def _is_broken(builder: PlanBuilder, want: DesiredGuest, vmid: VmId) -> bool:
+    """Return whether a guest is unhealthy, or has not come back from its last interruption."""
+    inputs = builder.inputs
+    deciding = inputs.observed.health.get(vmid)
+    if deciding is not None and deciding.failed:
+        return True
+    turn = inputs.history.turns.get(want.name)
+    if turn is None or turn.is_back or not turn.worked_before:
+        return False
+    health = inputs.observed.whole_health(vmid)
+    return vmid in inputs.silent_agents or (health is not None and bool(health.failed))
 
 
 def _approval_hold(builder: PlanBuilder, want: DesiredGuest, step: ProposedAction) -> Held:

@@ -94,7 +94,7 @@ def _why_not_back(builder: PlanBuilder, want: DesiredGuest, turn: Turn) -> str:
     result = result_of(builder, want, before.labels if before else frozenset(), after)
     if result.works not in BACK:
         return result.message or "its health checks have not passed yet"
-    if guest.vmid in inputs.silent_agents:
+    if turn.worked_before and guest.vmid in inputs.silent_agents:
         return "its guest agent does not answer"
 
     until = None

@@ -8,9 +8,8 @@ gives it another interruption.
 from collections.abc import Mapping
 from dataclasses import replace
 
-from qlop.model.formats.stored_text import stored_text
+from qlop.model.desired.change_policy import ChangeMode
 from qlop.model.guest.impact import Impact
-from qlop.model.guest.option import rule_for
 from qlop.model.history.turn import Turn, TurnStop
 from qlop.model.ids import GuestName
 from qlop.model.messages.text import first_names, sentence
@@ -19,6 +18,7 @@ from qlop.model.plan.plan import PlannedAction, TrippedFuse
 from qlop.model.verdict import Held, Hold, held_in
 from qlop.rules.builder import approvals
 from qlop.rules.builder.plan_builder import PlanBuilder
+from qlop.rules.config import waiting_changes
 from qlop.rules.gates import fuse, turns
 
 
@@ -95,7 +95,7 @@ def _waits(builder: PlanBuilder, name: GuestName) -> bool:
 def _still_waits(
     builder: PlanBuilder, stop: TurnStop, name: GuestName, first: PlannedAction | None
 ) -> bool:
-    if name not in builder.verdicts or _revision(builder, name) != stop.waiting[name]:
+    if name not in builder.verdicts or _is_revised(builder, name, stop.waiting[name]):
         return False
     if first is None:
         held = held_in(builder.verdicts[name].verdict)
@@ -110,17 +110,28 @@ def _still_waits(
     return not turns.has_begun(builder, first)
 
 
+def _is_revised(builder: PlanBuilder, name: GuestName, before: str) -> bool:
+    """Return whether a commit has given a guest another interruption. A new check has not."""
+    service, _, values = before.partition("/")
+    new_service, _, new_values = _revision(builder, name).partition("/")
+    is_unread = bool(new_service) and not new_values
+    return new_service != service and new_values != values and not is_unread
+
+
 def _revision(builder: PlanBuilder, name: GuestName) -> str:
-    """Return a digest of the values that interrupt a guest. A new check or tag answers nothing."""
+    """Return the fingerprint of a guest's service, and a digest of its waiting interruption."""
     want = builder.inputs.desired.guests.get(name)
     if want is None:
-        return ""
+        return "/removed"
+    service = builder.inputs.desired.services[want.service].fingerprint
+    guest = builder.ownership.owned.get(want.replica)
+    if guest is None:
+        return service
     values = [want.power.value]
-    for key, value in want.options.items():
-        rule = rule_for(want.kind, key)
-        if rule is not None and rule.impact >= Impact.REBOOT:
-            values.append(f"{key}={stored_text(value)}")
-    return fuse.fingerprint_of(values)
+    for change, mode in waiting_changes.modes(want, guest).items():
+        if change.impact > Impact.HOT and mode not in {ChangeMode.WARN, ChangeMode.IGNORE}:
+            values.append(f"{change.field}={change.new}")
+    return f"{service}/{fuse.fingerprint_of(values)}"
 
 
 def _cause(stop: TurnStop) -> str:

@@ -13,6 +13,7 @@ from qlop.model.action import expect
 from qlop.model.action.traits import TRAITS, Aim, nodes_of
 from qlop.model.action.verb import verb_of
 from qlop.model.guest.guest import Power
+from qlop.model.guest.health import Condition
 from qlop.model.guest.purpose import purpose_of
 from qlop.model.guest.works import Works
 from qlop.model.history.records import GuestsSeen
@@ -24,9 +25,9 @@ from qlop.model.plan.plan import PlannedAction
 from qlop.model.verdict import Held, Hold
 from qlop.rules.builder import power_tasks
 from qlop.rules.builder.plan_builder import PlanBuilder
-from qlop.rules.gates import broken_checks, budgets, due_backup, turn_end
+from qlop.rules.gates import broken_checks, budgets, job_start, turn_end
 from qlop.rules.ownership.marks import mark_of
-from qlop.rules.preconditions.readiness import is_down
+from qlop.rules.preconditions.readiness import is_down, readiness_of
 
 _STOPS = power_tasks.SHUTDOWNS | power_tasks.REBOOTS
 _UNRECORDED_FOR = timedelta(minutes=10)
@@ -57,7 +58,8 @@ def give(builder: PlanBuilder) -> dict[Turn, str]:
         if has_begun(builder, first):
             held = None
         elif is_free or first.service in taken:
-            held = due_backup.hold_of(builder, inputs.observed.guests[first.action.vmid])
+            guest = inputs.observed.guests[first.action.vmid]
+            held = _boot_hold(builder, name) or job_start.hold_of(builder, guest)
         else:
             held = _waiting(sorted(services))
         if held is None:
@@ -126,7 +128,8 @@ def _record_begin(builder: PlanBuilder, name: GuestName) -> None:
     if want is not None and want.power is Power.RUNNING:
         works = turn_end.result_of(builder, want, broken_checks.passing(builder, want)).works
         is_silent = builder.ownership.owned[want.replica].vmid in builder.inputs.silent_agents
-        worked = works not in {Works.NO, Works.UNASKED} and not is_silent
+        is_hung = is_silent and works is Works.UNCHECKED
+        worked = works not in {Works.NO, Works.UNASKED} and not is_hung
     chain = []
     for planned in builder.actions[name]:
         is_step = planned.prepares or _needs_turn(builder, planned)
@@ -159,6 +162,21 @@ def _open_turns(builder: PlanBuilder) -> list[Turn]:
                 acted_at=began_at,
             )
     return [turn for _, turn in sorted(turns.items()) if turn.ended_at is None]
+
+
+def _boot_hold(builder: PlanBuilder, name: GuestName) -> Held | None:
+    """Return the hold while a guest boots after an ordered restart. It would ignore a shutdown."""
+    want = builder.inputs.desired.guests.get(name)
+    order = builder.orders.restarts.get(want.replica) if want is not None else None
+    if want is None or order is None or order.id not in builder.inputs.history.restarted:
+        return None
+    if readiness_of(builder, want)[0] is not Condition.UNKNOWN:
+        return None
+    return Held(
+        reason=Hold.TURN,
+        message="Waiting for its turn: the guest is still starting after its restart.",
+        remedy="No action needed: the change begins when the guest is back.",
+    )
 
 
 def _waiting(names: list[GuestName]) -> Held:

@@ -271,3 +271,19 @@ def test_suspension_over_all_of_the_approved_time_needs_a_person_by_day(end, nee
     shown = foreseen(inputs).shown_in(planner.plan(inputs))
 
     assert need_of(shown.verdicts["a"].verdict) is need
+
+
+def test_turns_that_go_as_guessed_bring_no_question_for_the_next_window():
+    inputs = site(*[NIGHT] * 3, *[window("02:25", name="late")] * 3)
+    night = replace(
+        inputs, now=at("02:02"), observed=replace(inputs.observed, taken_at=at("02:02"))
+    )
+
+    assert foreseen(inputs).fuses == foreseen(night).fuses == ()
+
+
+def test_windows_that_open_together_are_all_named():
+    (text,) = texts(foreseen(site(window(end="02:30", name="short"), NIGHT)))
+
+    assert "Window short" in text
+    assert "Window night" in text

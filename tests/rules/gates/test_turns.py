@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable
 from dataclasses import replace
-from datetime import timedelta
+from datetime import time, timedelta
 
 import pytest
 
@@ -30,6 +30,8 @@ from qlop.model.orders.orders import (
 from qlop.model.plan import turn_order
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Unknown
+from qlop.model.status.needs import Need, need_of
+from qlop.model.times.windows import CalendarWindow
 from qlop.model.verdict import Hold
 from tests import builders as b
 from tests.cycle.planner import planning, three_replicas
@@ -40,6 +42,9 @@ PASSES, FAILS, UNKNOWN = Condition.HEALTHY, Condition.UNHEALTHY, Condition.UNKNO
 PORTS = (80, 81)
 DEADLINE_S = 900
 CALLER = "qlop@pve!daemon"
+NIGHT = CalendarWindow(
+    name="night", weekdays=frozenset(range(7)), start=time(2), end=time(3), zone="UTC"
+)
 
 
 class Site:
@@ -277,6 +282,7 @@ def test_answer_outlasts_its_order() -> None:
 
 def test_later_commit_passes_the_stop() -> None:
     site = after_broken_guest(Site(*"abc"))
+    site.declare_service("c", fingerprint="later")
     site.declare("c", options={"cores": "6"})
 
     assert answers(site.plan()) == [None, STOPPED, CHANGE]
@@ -285,7 +291,7 @@ def test_later_commit_passes_the_stop() -> None:
 def test_commit_that_interrupts_nobody_does_not_pass_the_stop() -> None:
     site = after_broken_guest(Site(*"ab"))
     site.declare_service("b", fingerprint="with a check")
-    site.declare("b", options={"cores": "4", "onboot": "1"})
+    site.declare("b", options={"cores": "4", "onboot": "1", "sockets": "1"})
 
     assert "reboot" not in {verb_of(planned.action).value for planned in site.plan().on_guests}
     assert len(site.plan().fuses) == 1
@@ -312,9 +318,58 @@ def test_guest_whose_agent_was_silent_before_stops_nothing() -> None:
     site = Site(*"ab")
     site.silent = frozenset({site.vmids["a"]})
     site.carry_out("a")
-    site.plan(DEADLINE_S)
 
-    assert planning.answer(site.plan(), "b") == CHANGE
+    assert planning.answer(site.plan(60), "b") == CHANGE
+    assert not site.inputs().history.turns["a"].worked_before
+
+
+def test_check_that_passed_counts_although_the_agent_was_silent() -> None:
+    site = Site(*"ab")
+    site.silent = frozenset({site.vmids["a"]})
+
+    assert planning.answer(after_broken_guest(site).plan(), "b") is STOPPED
+
+
+def test_edit_in_pve_does_not_pass_the_stop() -> None:
+    site = Site(*"ab")
+    site.declare("b", options={"cores": "4", "sockets": "1"})
+    after_broken_guest(site)
+    config = b.config(b.mark("b", 1, site.vmids["b"]), options={"cores": "2", "sockets": "2"})
+    edited = b.guest(site.vmids["b"], name="b", config=config)
+    site.observed = replace(site.observed, guests={**site.observed.guests, edited.vmid: edited})
+
+    assert planning.answer(site.plan(), "b") is STOPPED
+
+
+def test_turn_waits_for_the_boot_after_an_ordered_restart() -> None:
+    site = Site("a")
+    site.observe("a", cores="4")
+    site.order(Restart, service="a", index=1, vmid=site.vmids["a"])
+    site.carry_out("a")
+    site.observe("a", cores="2")
+
+    assert planning.answer(site.plan(30), "a") is TURN
+    assert planning.answer(site.plan(30), "a") == CHANGE
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "need"),
+    [
+        pytest.param([PASSES, PASSES], [PASSES, FAILS], Need.PERSON, id="broken-by-its-change"),
+        pytest.param([FAILS], [FAILS], Need.INTENDED, id="failed-for-long"),
+    ],
+)
+def test_revert_in_a_window_needs_a_person_after_a_failed_turn(before, after, need) -> None:
+    site = Site("a")
+    site.check("a", *before)
+    site.plan(1)
+    site.carry_out("a")
+    site.check("a", *after)
+    site.plan(DEADLINE_S)
+    policy = ChangePolicy(reboot=ChangeMode.WINDOW)
+    site.declare("a", options={"cores": "2"}, change_policy=policy, windows=(NIGHT,))
+
+    assert need_of(site.plan().verdicts["a"].verdict) is need
 
 
 def test_stop_outlasts_the_approval_of_a_guest_and_its_new_request_names_it() -> None:

@@ -207,7 +207,8 @@ def give(
     def approval(action: ActionId) -> Approve:
         head = order_options.head(given, default=APPROVED_FOR)
         if (opening := openings.get(action)) and not has_times:
-            head["at"], head["until"] = now, opening[1]
+            head["at"] = now
+            head["until"] = opening[1]
             return Approve(**head, action=action, since=opening[0])
         head["at"], head["until"] = now, approving.end_of_approval(action, begin or now, until)
         if approving.is_standing(action) and end == EndOptions():
