@@ -31,10 +31,13 @@ def hold_of(builder: PlanBuilder, guest: ObservedGuest) -> Held | None:
     zone = inputs.desired.cluster.policy.timezone  # The nodes have the same zone on most sites.
     for coverage in jobs.value.covering(guest.vmid, guest.node, guest.pool):
         event = parse_event(coverage.job.found.options.get(backup_job.SCHEDULE, ""))
-        if event is None or (event.longest_pause() or _PAUSE_MIN) < _PAUSE_MIN:
+        if event is None:
             continue
         begins_at = event.last_before(inputs.cluster_now + _BEFORE, zone)
         if begins_at is None or inputs.cluster_now >= begins_at + _AFTER:
+            continue
+        before = event.last_before(begins_at - timedelta(seconds=1), zone)
+        if before is not None and begins_at - before < _PAUSE_MIN:
             continue
         until = begins_at + _AFTER - inputs.cluster_ahead
         builder.replan_at(until)

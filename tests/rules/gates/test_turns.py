@@ -10,6 +10,8 @@ from qlop.adapters.journal import record_json
 from qlop.cycle.executor.intent import intended_for
 from qlop.model.action.action_id import approval_key
 from qlop.model.action.verb import verb_of
+from qlop.model.archives.backup_job import job_with_id
+from qlop.model.cluster.cluster_object import ObservedObject
 from qlop.model.desired.change_policy import ChangeMode, ChangePolicy, Update
 from qlop.model.desired.site_policy import Budget, Policy
 from qlop.model.guest.guest import Power
@@ -31,10 +33,12 @@ from qlop.model.plan import turn_order
 from qlop.model.plan.plan import Plan, PlanInput
 from qlop.model.reading import Unknown
 from qlop.model.status.needs import Need, need_of
+from qlop.model.subject import SubjectKind
 from qlop.model.times.windows import CalendarWindow
 from qlop.model.verdict import Hold
 from tests import builders as b
 from tests.cycle.planner import planning, three_replicas
+from tests.cycle.safety.backups import listed
 
 CHANGE = ("configure", "reboot")
 TURN, STOPPED = Hold.TURN, Hold.FUSE
@@ -503,3 +507,23 @@ def test_audit_refuses_a_reboot_beside_a_turn() -> None:
     plan = replace(site.plan(60), seen=None)
 
     assert planning.refusals(inputs, plan) == ["turn"]
+
+
+@pytest.mark.parametrize(
+    ("schedule", "answer"),
+    [
+        ("08:02", TURN),
+        ("08:00", TURN),
+        ("08:03", CHANGE),
+        ("07:59", CHANGE),
+        ("mon..fri */2", CHANGE),
+        ("?", CHANGE),
+    ],
+)
+def test_no_turn_begins_with_a_backup_job(schedule: str, answer: object) -> None:
+    site = Site("a")
+    options = {"schedule": schedule, "enabled": "1", "all": "1"}
+    job = ObservedObject(subject=job_with_id("nightly"), options=options)
+    site.observed = listed(site.inputs(), job, kind=SubjectKind.BACKUP_JOB).observed
+
+    assert planning.answer(site.plan(), "a") == answer
