@@ -26,28 +26,30 @@ IN_SHORT = (
 LONG = (
     "adapters/pve/test_traps.py::test_every_missing_guard_fails_a_test",
     "faults/test_reads.py::test_laws_hold_for_every_fault_of_a_read",
+    "faults/test_reads.py::test_laws_hold_if_the_log_of_a_failed_task_is_unreadable",
+    "laws/availability/test_care.py::test_hold_delays_no_backup_healing_or_restart",
     "laws/availability/test_care.py::test_no_sequence_of_edits_and_failures_delays_care",
+    "laws/blindness/test_commands.py::test_failed_read_changes_nothing_or_is_named",
+    "laws/blindness/test_known_faults.py::test_law_holds_whenever_a_read_begins_to_fail",
     "laws/bugs/test_bugs.py::test_drawn_bug_keeps_the_law",
     "laws/bugs/test_hangs.py::test_drawn_hang_keeps_the_law",
     "laws/convergence/test_closed_loop.py::test_daemon_killed_after_any_record",
     "laws/convergence/test_edits.py::test_any_sequence_of_edits",
     "laws/convergence/test_import_round_trip.py::test_imported_guests_are_adopted",
     "laws/data_safety/test_cancelled.py::test_revert_after_each_record",
+    "laws/incidents/",
     "laws/interruptions/test_leader_only.py::test_guests_are_created_although",
     "monitoring/test_gaps.py::test_each_alert_outlasts_gaps",
     "watch/protections/test_calm.py::test_calm_days_send_nothing",
     "watch/protections/test_update_versions.py::test_versions_are_compared_as_dpkg_does",
 )
-"""One test of these laws can take more than ten seconds. Only ``--all`` has them."""
+"""One test of these laws can take five seconds or more. Only ``--all`` has them."""
 ALWAYS = (
     "architecture/",
     "upgrades/",
     "sandbox/",
     "laws/convergence/test_edits.py",
-    "laws/availability/test_stops.py",
     "laws/needed_guests/test_needed_guests.py::test_restart_ends[dns-containers]",
-    "laws/needed_guests/test_needed_guests.py::test_guests_of_a_dead_node_are_restored[git-containers]",
-    "laws/needed_guests/test_needed_guests.py::test_all_run_after_a_power_cut[qlop-starts-containers]",
     "laws/night/test_night.py::test_fixed_day[two-controllers-and-a-kill]",
     "laws/night/test_night.py::test_fixed_day[more-than-the-fuse-allows]",
     "laws/night/test_night.py::test_fixed_day[approved-while-suspended]",
@@ -57,10 +59,10 @@ ALWAYS = (
 """The gate has all other tests in these places."""
 SAMPLED, ONE_IN = ("faults/", "laws/", "inherited/examples/test_alone"), 8
 """The gate has a sample of the tests in these places. The seed selects it."""
-RARE = ("laws/outcomes/", "laws/bugs/", "laws/dead_node/", "laws/incidents/", "laws/recovery/")
+RARE = ("laws/outcomes/", "laws/bugs/", "laws/dead_node/", "laws/recovery/")
 ONE_IN_RARE = 32
 """These laws take so long that their sample is smaller."""
-REAL_BUT_SAMPLED = ("laws/incidents/", "laws/bugs/", "inherited/examples/test_alone")
+REAL_BUT_SAMPLED = ("laws/bugs/", "inherited/examples/test_alone")
 """These run a real daemon, but in virtual time."""
 COSTLY = (
     "accept/", "contract/", "dates/", "forge/", "guides/", "laws/", "moving_in/", "packaging/",
