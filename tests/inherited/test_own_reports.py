@@ -246,18 +246,19 @@ def test_commit_does_not_wait_for_the_window_of_another(tmp_path):
         site.add("booking", "onBoot: false")
         site.wait(120)
 
-        assert (code_of(site, first), code_of(site, "HEAD")) == (3, 0)
+        assert (code_of(site, first), code_of(site, "HEAD")) == (2, 0)
 
 
-def test_commit_that_replaces_another_takes_its_waiting_reboot(tmp_path):
+def test_commit_that_replaces_one_key_leaves_the_waiting_reboot_to_the_other(tmp_path):
     with adopted(tmp_path, "intranet") as site:
         site.add("intranet", "{cpu: {sockets: 2}, onBoot: false}")
         site.sleep_through(120)
+        first = head(site)
 
         site.add("intranet", "onBoot: true")
         site.sleep_through(120)
 
-        assert code_of(site, "HEAD") == 3
+        assert (code_of(site, first), code_of(site, "HEAD")) == (3, 0)
 
 
 def test_revert_in_a_push_fails_no_later_commit(tmp_path):

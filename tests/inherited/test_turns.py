@@ -83,7 +83,7 @@ def test_single_approvals_in_a_row_are_counted_by_the_fuse(tmp_path):
         refusal = site.type("qlop approve lis --yes", fails=True)
         site.type("qlop approve lis --yes --pass-fuse")
 
-        assert "with them count too: dc2." in " ".join(refusal.split())
+        assert "With dc2, 4 take turns." in " ".join(refusal.split())
         site.sleep_through(330)
         tasks = reboots(site, *names)
         assert len(tasks) == 4

@@ -165,6 +165,7 @@ def _changes(
             continue
         parts = parts_of(held) if (held := held_in(verdict)) else []
         obstacle = next((part for part in parts if need_of(part) is Need.PERSON), None)
+        obstacle = obstacle or _fuse_before(then, held)
         if isinstance(verdict, Act):
             takes_turn = name in disrupted
         else:
@@ -174,6 +175,17 @@ def _changes(
         yield ScheduledChange(
             guest=name, opening=opening, back_at=at if takes_turn else None, held=obstacle
         )
+
+
+def _fuse_before(then: Plan, held: Held | None) -> Held | None:
+    """Return the fuse that holds a guest for which a hold waits."""
+    if held is None or held.reason is not Hold.DEPENDENCY:
+        return None
+    for name in then.verdicts.keys() & held.waits_for:
+        other = held_in(then.verdicts[name].verdict)
+        if other is not None and other.reason is Hold.FUSE:
+            return other
+    return None
 
 
 def _with_questions(nights: Nights, asked: Plan, then: Plan, at: datetime) -> Nights:

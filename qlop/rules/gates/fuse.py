@@ -197,9 +197,7 @@ def _disruption_fuse(
     if unseen:
         more = f" Up to {unseen} more are locked, offline or unreadable, and may follow."
     if queued:
-        more += (
-            f" The guests that take turns with them count too: {first_names(sorted(queued), 5)}."
-        )
+        more += f" With {first_names(sorted(queued), 5)}, {len(in_plan | queued)} take turns."
     return TrippedFuse(
         fingerprint=fingerprint_of(disruptions),
         message=f"This plan would {' and '.join(parts)} of {owned} guests.{more} The safety limit"

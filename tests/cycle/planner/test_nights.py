@@ -287,3 +287,14 @@ def test_windows_that_open_together_are_all_named():
 
     assert "Window short" in text
     assert "Window night" in text
+
+
+def test_guest_that_depends_on_a_fused_one_needs_the_same_answer():
+    inputs = site(*[NIGHT] * 4)
+    services = {**inputs.desired.services}
+    services["a"] = replace(services["a"], depends_on=frozenset("b"))
+
+    found = foreseen(replace(inputs, desired=replace(inputs.desired, services=services)))
+
+    assert found.of("a").held == found.of("b").held
+    assert "With a, 4 take turns." in found.fuses[0].message

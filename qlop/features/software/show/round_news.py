@@ -16,7 +16,7 @@ from qlop.model.units import counted
 _NEWS_FOR = timedelta(days=1)
 _NAMES_MAX = 15
 _LINES_MAX = 25
-_SEE_STATUS = "`qlop status` shows what is left, with remedies."
+_SEE_STATUS = "If anything is left, `qlop status` has its remedy."
 _MISSED = frozenset({PatchState.FAILED, PatchState.NOT_REACHED})
 
 
