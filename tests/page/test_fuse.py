@@ -2,6 +2,7 @@
 
 import json
 from dataclasses import replace
+from datetime import timedelta
 
 import pytest
 from playwright.sync_api import expect
@@ -10,6 +11,7 @@ from qlop.daemon.web.authorization import Right
 from qlop.daemon.web.tokens import line_of
 from qlop.model.plan.plan import TrippedFuse
 from qlop.model.plan.preview import Foresight
+from qlop.model.times.windows import Opening
 from qlop.model.verdict import Held, Hold
 from tests.daemon.web.views import VIEW, Obedient
 from tests.page.browser import PHONE, visiting
@@ -83,3 +85,23 @@ def test_tonight_has_the_box_from_the_fourth_approval_on(browser, tmp_path):
         expect(warning).to_have_count(0, timeout=30_000)
         orders = json.loads(hospital.site.qlop("status", "--json").stdout)["orders"]
         assert sum(order["kind"] == "approve" for order in orders) == len(names)
+
+
+def test_fuse_of_the_night_is_answered_with_its_button(browser, tmp_path):
+    (tmp_path / "ani").write_text(line_of("act", Right.OPERATE))
+    since = VIEW.now + timedelta(hours=10)
+    night = Opening(name="night", since=since, until=since + timedelta(hours=2))
+    status = replace(QUIET, fuses=(replace(FUSE, opening=night),))
+    daemon = Obedient(seen=replace(VIEW, status=status))
+    with serving(daemon, tmp_path) as url, visiting(browser, url, **PHONE) as visit:
+        page, dialog = visit.page, visit.page.locator("dialog")
+        visit.sign_in("act")
+        page.get_by_role("button", name="Approve for that time").tap()
+        expect(dialog).to_contain_text("Window night")
+        visit.check_accessibility()
+        dialog.get_by_label("Reason").fill("planned")
+        dialog.get_by_role("button", name="Approve for that time").tap()
+        expect(page.get_by_text("The order is stored.")).to_be_visible()
+
+    (answer,) = daemon.given
+    assert (answer.fuse, answer.actions, answer.until) == ("aaaa", FUSE.actions, night.until)
