@@ -135,7 +135,9 @@ def test_round_of_patching_in_the_same_window_shares_the_message():
     assert told == [(at(125), title, DONE, "Up to date: web.")]
 
 
-@pytest.mark.parametrize("times", [{"ended_at": at(100)}, {"opened_at": at(120)}])
+@pytest.mark.parametrize(
+    "times", [{"ended_at": at(100)}, {"opened_at": at(120)}, {"opened_at": None}]
+)
 def test_round_of_another_window_does_not_delay_the_message(times):
     after = cycle(120, guest("db"), patching=replace(NIGHTLY_ROUND, **times))
 

@@ -8,6 +8,7 @@ import pytest
 
 from qlop.adapters.journal import record_json
 from qlop.cycle.executor.intent import intended_for
+from qlop.cycle.safety.consent.turns import check_turns
 from qlop.model.action.action_id import approval_key
 from qlop.model.action.verb import verb_of
 from qlop.model.archives.backup_job import job_with_id
@@ -26,6 +27,7 @@ from qlop.model.orders.orders import (
     BreakGlass,
     Order,
     Restart,
+    Restore,
     Scope,
     ScopeKind,
 )
@@ -507,6 +509,19 @@ def test_audit_refuses_a_reboot_beside_a_turn() -> None:
     plan = replace(site.plan(60), seen=None)
 
     assert planning.refusals(inputs, plan) == ["turn"]
+
+    site.order(Restore, service="b", index=1, volume="nas:a", replaces=site.vmids["b"])
+    assert [*check_turns(replace(inputs, orders=site.inputs().orders), plan)] == []
+
+
+def test_task_of_long_ago_begins_no_turn() -> None:
+    site = Site(*"ab")
+    site.observe("a")
+    site.silent = frozenset({site.vmids["a"]})
+    task = three_replicas.boot_task(site.vmids["a"], b.NOW - timedelta(minutes=11))
+    site.observed = replace(site.observed, tasks=(replace(task, user=CALLER),))
+
+    assert planning.answer(site.plan(), "b") == CHANGE
 
 
 @pytest.mark.parametrize(

@@ -228,6 +228,13 @@ def test_refused_optional_step_does_not_fail_a_swap(verb, reason):
     assert found(SWAP, replace(GUEST, **held(reason)), failed(verb)).stage is not Stage.FAILED
 
 
+def test_optional_step_that_keeps_failing_does_not_fail_a_swap():
+    paused = replace(GUEST, **held(Hold.BACKOFF))
+
+    assert found(SWAP, paused, failed("assign-pool", 3)).stage is not Stage.FAILED
+    assert found(SWAP, paused, failed("configure", 3)).stage is Stage.FAILED
+
+
 @pytest.mark.parametrize("verb", ["start", "configure"])
 def test_step_after_the_shutdown_is_repeated_before_the_swap_fails(verb):
     off = replace(GUEST, power=Power.STOPPED, **held(Hold.BACKOFF))
