@@ -26,7 +26,7 @@ from qlop.model.history.records import (
     TombstoneCleared,
 )
 from qlop.model.history.trial import TrialJudged
-from qlop.model.history.turn import Turn
+from qlop.model.history.turn import Turn, TurnStop
 from qlop.model.ids import ObjectId
 from qlop.model.observed.last_known import KnownGuest
 from qlop.model.orders.orders import Rename
@@ -76,6 +76,7 @@ def _renamed(record: JournalRecord, rename: Rename) -> JournalRecord:
                 watched=tuple(_watched(one, rename) for one in record.watched),
                 booted=tuple(new_guest(rename, one) for one in record.booted),
                 turns=tuple(_turn(turn, rename) for turn in record.turns),
+                turn_stop=record.turn_stop and _stop(record.turn_stop, rename),
                 failover=_failover(record.failover, rename),
             )
         case _:
@@ -112,6 +113,11 @@ def _failover(failover: Failover | None, rename: Rename) -> Failover | None:
 def _turn(turn: Turn, rename: Rename) -> Turn:
     service = new_service(rename, turn.service)
     return replace(turn, service=service, guest=new_guest(rename, turn.guest))
+
+
+def _stop(stop: TurnStop, rename: Rename) -> TurnStop:
+    waiting = {new_guest(rename, name): revision for name, revision in stop.waiting.items()}
+    return replace(stop, guest=new_guest(rename, stop.guest), waiting=waiting)
 
 
 def _watched(guest: Watched, rename: Rename) -> Watched:
