@@ -120,7 +120,7 @@ def test_script_stops_at_the_fuse_and_names_its_option(tmp_path, has_daemon):
         if not has_daemon:
             site.start_daemon()
         assert (len(approvals(site)), rebooted(site)) == (4, set())
-        site.sleep_through(420)
+        site.sleep_through(540)  # The reboots take turns.
 
         assert len(json.loads(shown[shown.index("[\n") :])) == 1
         assert rebooted(site) == set(FOUR)

@@ -9,12 +9,13 @@ from dataclasses import replace
 from datetime import datetime, timedelta
 
 from qlop.cycle.planner import later_input, openings, planner
+from qlop.model.action.action_id import approval_key
 from qlop.model.desired.change_policy import Update
 from qlop.model.guest.guest import Power
 from qlop.model.guest.health import Condition
 from qlop.model.guest.impact import Impact
 from qlop.model.ids import GuestName, OrderId
-from qlop.model.orders.active_orders import orders_of
+from qlop.model.orders.active_orders import in_force, orders_of
 from qlop.model.orders.orders import Acknowledge, Head, Order, Scope, ScopeKind, Suspend
 from qlop.model.plan import turn_order
 from qlop.model.plan.nights import Nights, ScheduledChange
@@ -56,7 +57,7 @@ def foresee(inputs: PlanInput, plan: Plan, before: Nights) -> Nights:
             # A guest that a backup locks now shows its change only in that plan.
             guests = openings.of_plan(inputs, then).get(at, {}) | guests
         nights = _with_changes(nights, inputs, then, guests, at)
-        nights = _with_questions(nights, nights.shown_in(plan), then, at)
+        nights = _with_questions(nights, inputs, nights.shown_in(plan), then, at)
     changes = [*nights.changes]
     for name, opening in openings.covered(inputs, plan).items():
         if nights.of(name) is None:
@@ -188,7 +189,9 @@ def _fuse_before(then: Plan, held: Held | None) -> Held | None:
     return None
 
 
-def _with_questions(nights: Nights, asked: Plan, then: Plan, at: datetime) -> Nights:
+def _with_questions(
+    nights: Nights, inputs: PlanInput, asked: Plan, then: Plan, at: datetime
+) -> Nights:
     """Add the fuses and the requests that are new at an opening, each with the time of its answer."""
     spans = {
         change.guest: change.opening for change in nights.changes if change.opening.until > at
@@ -205,11 +208,14 @@ def _with_questions(nights: Nights, asked: Plan, then: Plan, at: datetime) -> Ni
         if fuse.fingerprint not in known
     ]
     known = {planned.id for planned in asked.awaiting_approval}
+    answered = in_force(inputs.orders, inputs.now).approvals
     requests = []
     for planned in then.awaiting_approval:
         # People suspend a guest to work by hand, and may undo that work before the end.
         if not isinstance(planned, PlannedAction) or planned.id in known or planned.is_by_hand:
             continue
+        if approval_key(planned.action) in answered:
+            continue  # qlop asks again when that approval ends.
         if opening := spans.get(planned.action.subject):
             hint = f"An approval is for the change at {utc_text(opening.since)}, not earlier."
             requests.append(replace(planned, opening=opening, hints=(*planned.hints, hint)))
