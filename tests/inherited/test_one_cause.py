@@ -42,15 +42,15 @@ def needs_you(site):
     return output(site, "qlop status --all").partition("NEEDS YOU")[2].partition("WAITS")[0]
 
 
-def shown_by(site, command):
-    return site.type(f"qlop {command}")
+def shown_by(site, command, fails=False):
+    return site.type(f"qlop {command}", fails=fails)
 
 
-def assert_no_repeats(site, *commands):
+def assert_no_repeats(site, *commands, fails=False):
     """Assert that no two items of a view are equal apart from their guests."""
     guest = rf"(?:{'|'.join(GUESTS)})\b(?: \(\d+(?: on pve\d)?\))?(?: on pve\d)?"
     for command in commands:
-        text = shown_by(site, command).partition("DONE (")[0]
+        text = shown_by(site, command, fails=fails).partition("DONE (")[0]
         items = re.split(r"\n(?= {0,2}\S)", text)
         # The table of a report has the state of each guest.
         items = [" ".join(item.split()) for item in items if "not interrupted" not in item]
@@ -103,7 +103,8 @@ def test_failed_script_is_one_item_whose_command_runs_it_again_in_each_guest(tmp
         assert shown.startswith(f" (1) {ALL} The run of provision/keys/add.sh failed on NAME")
         (message,) = site.told("broken")
         assert site.told("the last attempt failed") == [message]
-        assert_no_repeats(site, "plan", "report HEAD")
+        assert_no_repeats(site, "plan")
+        assert_no_repeats(site, "report HEAD", fails=True)
         (again,) = re.findall("`(qlop approve .*?)`", shown)
         site.type(f"{again} --pass-fuse --yes")
         site.wait(300)

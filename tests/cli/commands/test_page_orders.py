@@ -19,6 +19,7 @@ COMMANDS = {
     "approve": "approve web-1",
     "tonight": "approve web-1 --from 22:00 --for 6h",
     "refuse": "approve web-1 --refuse",
+    "fuse": "approve ab12cd34",
     "restore": "restore web-1",
     "restart": "restart web-1 --no-wait",
     "suspend": "suspend web-1 --for 2h",
