@@ -42,7 +42,7 @@ def needs_you(site):
     return output(site, "qlop status --all").partition("NEEDS YOU")[2].partition("WAITS")[0]
 
 
-def shown_by(site, command, fails=False):
+def shown_by(site, command, *, fails=False):
     return site.type(f"qlop {command}", fails=fails)
 
 
