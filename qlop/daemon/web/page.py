@@ -67,8 +67,8 @@ The page opens the handbook from its memory, so this policy must allow the handb
 PLAN_LINES_SHOWN = 200
 COMMITS_SHOWN = 10
 FORM_BYTES_MAX = 4096
-_RECENT = timedelta(days=14)
-"""A guest with nightly work has all its last changes in this time, so no more is read."""
+_RECENT_SPANS = (timedelta(weeks=1), timedelta(weeks=4))
+"""A guest with nightly work has all its last changes in one of these spans, so no more is read."""
 PLOTS_S = 6.0
 """How long to wait for PVE's statistics. The page waits a little longer."""
 
@@ -493,9 +493,10 @@ def _last_changes(view: View, guest: GuestRecord) -> list[Fields]:
     orders = guests.orders_for(view.orders(), guest)
     name = guest.name if guest.declared else str(guest.vmid)
     without_orders = replace(view, orders=tuple)  # The page has those of its node too.
-    actions = history_query.entries(without_orders, name, view.now - _RECENT)
-    if len(actions) < guests.CHANGES_SHOWN:
-        actions = history_query.entries(without_orders, name)
+    for since in (*(view.now - span for span in _RECENT_SPANS), None):
+        actions = history_query.entries(without_orders, name, since)
+        if len(actions) >= guests.CHANGES_SHOWN:
+            break
     return guests.change_rows(history.with_orders(actions, orders), view.labels)
 
 

@@ -266,7 +266,7 @@ def test_until_before_since_is_refused(tmp_path):
         history(since="1d", until="2d", config=config)
 
 
-@pytest.mark.parametrize(("apart", "reads"), [(1, 1), (2, 2)])
+@pytest.mark.parametrize(("apart", "reads"), [(0.5, 1), (1, 2), (3, 3)])
 def test_page_reads_back_only_until_it_has_the_last_changes(tmp_path, apart, reads):
     records = backups("web-1", [step * apart for step in range(40)])
     path, asked = written(tmp_path, records), []
