@@ -85,7 +85,7 @@ def of_cluster(world: World, tasks: list[Task]) -> dict[str, str]:
 
 
 def _without_numbers(name: str) -> str:
-    return re.sub(r"\d+", "N", name)
+    return re.sub(r"(?<=^qlop-)[0-9a-f]{8}$|\d+", "N", name)
 
 
 def _listed(words) -> str:

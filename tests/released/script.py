@@ -23,6 +23,7 @@ _CONFIRMING = {
     "approve": "--yes",
     "restart": "--yes",
     "restore": "--yes",
+    "rollback": "--yes",
     "snapshot": "--yes",
     "drain": "--allow-restarts",
 }

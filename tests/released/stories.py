@@ -19,6 +19,10 @@ from tests.simulated.pasted_block import block_in, paste
 QUICK = "interval: 20s, startPeriod: 3m"
 SSH = f"health: [{{tcp: {{port: 22}}, {QUICK}}}]"
 TEST_NETWORK = "testNetwork: {bridge: vmbr9, storage: local-lvm, vmids: 9900-9949, runner: 800}"
+WINDOW = """
+policy: {timezone: UTC, windows: [{name: night, days: [mon], start: "01:15", end: "03:00"}]}
+defaults: {changes: {impact: {reboot: window}}}
+"""
 COPY = """
 apiVersion: qlop/v1
 kind: Service
@@ -575,4 +579,78 @@ def later_work(script: Script) -> None:
     script.step("a script does not wait for its backup")
     script.run("qlop backup wiki --storage nas --no-wait --json")
     script.site.sleep_through(300)
+    script.look()
+
+
+@story("erp-app", since="2.1.0")
+def rollback(script: Script) -> None:
+    site = script.site
+    script.step("a bad update is rolled back")
+    script.run("qlop snapshot erp-app --for 1d")
+    (before,) = site.guest("erp-app").snapshots
+    script.run("qlop rollback erp-app --dry-run --json")
+    script.run("qlop rollback erp-app")
+    script.run("qlop rollback erp-app --yes --json")
+    site.sleep_through(120)
+    script.look()
+
+    script.step("the rollback is taken back")
+    (kept,) = site.guest("erp-app").snapshots.keys() - {before}
+    script.run("qlop rollback erp-app --yes --json")
+    site.type(f"qlop rollback erp-app {kept} --yes")  # The name has a time, so it is no fact.
+    site.sleep_through(120)
+    script.run("qlop history erp-app --until 2100-01-01T00:00 --incidents --json")
+    script.look()
+
+
+@story("lis", "dc1", since="2.1.0")
+def urgent_patch(script: Script) -> None:
+    site = script.site
+    site.sleep_through(420)
+    script.step("the token may not run programs in guests")
+    script.run("qlop patching --json")
+    refusal = " ".join(site.type("qlop patching --check lis", fails=True).split())
+    site.as_root(re.findall(r"`(pveum [^`]+)`", refusal)[0], wait_s=120)
+
+    script.step("the updates are counted")
+    script.run("qlop patching --check --json")
+    script.look()
+
+    script.step("they are installed")
+    script.run("qlop patching --now lis")
+    script.run("qlop patching --now lis --yes --json")
+    site.sleep_through(120)
+    script.run("qlop patching --json")
+    script.look()
+
+
+@story("erp-app", "wiki", since="2.1.0", enter=watched)
+def storage_space(script: Script) -> None:
+    script.step("a script asks what fills the storages")
+    script.site.sleep_through(120)
+    for storage in ("nas", "local-lvm", "typo"):
+        script.run(f"qlop explain {storage} --json")
+    script.look()
+
+
+@story("erp-app", "lis", since="2.1.0")
+def pipeline_with_a_window(script: Script) -> None:
+    site = script.site
+    site.add("cluster", WINDOW)
+    for name in ("erp-app", "lis"):
+        site.edit(name, "cpu: {cores: 1}")
+    merge(script, "two reboots wait for the night")
+
+    script.step("the window has opened")
+    site.sleep_through((site.now().replace(hour=1, minute=25) - site.now()).total_seconds())
+    script.run("qlop report HEAD --json")
+    script.look()
+
+
+@story("files", since="2.1.0")
+def swap_with_a_data_disk(script: Script) -> None:
+    script.step("the backup lacks a disk")
+    script.run("qlop restore files --swap --yes --wait")
+    script.run("qlop restore files --swap --keep-disks files --yes --wait --json")
+    script.site.sleep_through(120)
     script.look()
