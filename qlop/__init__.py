@@ -6,4 +6,4 @@ actions. Begin with ``cycle/controller/cycle.py``.
 Its modules are no public interface.
 """
 
-__version__ = "2.0.0"
+__version__ = "2.1.0"
