@@ -133,6 +133,8 @@ class IncidentLog:
                 new.append(incident)
         self.add(new, status.at)
         self._note_deleted(deleted, status.at)
+        for vmid in deleted.keys() - status.guests.keys():
+            self._names.pop(vmid, None)
         self._tasks = tasks
 
     def _note_deleted(self, deleted: dict[VmId, datetime], now: datetime) -> None:
