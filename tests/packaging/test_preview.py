@@ -8,6 +8,7 @@ import pytest
 
 from deb.interpreter import assemble
 from pvesim.cluster_spec import DEFAULT_TOKEN
+from qlop.adapters.system import known_addresses
 from tests.e2e import served
 from tests.guides.blocks import ROOT
 from tests.packaging.machine import Machine
@@ -41,7 +42,9 @@ def test_package_and_wheel_plan_before_their_installation(
         plan = machine.run(OFFLINE + script, code=2)
 
         assert "create VM new (10000)" in plan
-        assert stored_files(machine.path("/var/lib/qlop")) == stored_files(STATE)
+        files = stored_files(machine.path("/var/lib/qlop"))
+        del files[known_addresses.FILE_NAME]  # It is new, and the old version does not read it.
+        assert files == stored_files(STATE)
         assert node(["cat /etc/pve/*.conf"]) == guests
 
 

@@ -5,7 +5,8 @@ from enum import Enum
 from random import Random
 
 VMS = ("dc1", "dc2", "erp-app", "lis", "mail", "pacs")
-"""pacs is in PVE HA."""
+IN_HA = "pacs"
+"""Its power is in the hands of PVE HA, so qlop reboots it, but never stops it."""
 WITHOUT_AGENT = ("billing", "pbx")
 CONTAINERS = ("dns", "wiki", "helpdesk")
 LONG_WINDOW_MIN = 20
@@ -89,7 +90,7 @@ def draw(random: Random) -> Day:
 
 
 def _change(random: Random, name: str, consent: Consent) -> Change:
-    change = Change(name, consent, stops=random.random() < 0.15)
+    change = Change(name, consent, stops=random.random() < 0.15 and name != IN_HA)
     if name in WITHOUT_AGENT or random.random() < 0.4:
         return change
     return replace(change, has_check=True, start_s=random.choice([0, 40]))
