@@ -16,7 +16,7 @@ from qlop.model.guest.impact import Impact
 from qlop.model.history.records import Tombstone
 from qlop.model.ids import ActionId, GuestName, ServiceName, VmId
 from qlop.model.messages.text import first_names
-from qlop.model.orders.orders import ScopeKind
+from qlop.model.orders.orders import Approve, ScopeKind
 from qlop.model.plan.plan import PlannedAction, PlannedObject, TrippedFuse
 from qlop.model.plan.relocation import is_agreed_replacement
 from qlop.model.verdict import Held, Hold, held_in
@@ -344,6 +344,8 @@ def _is_next(builder: PlanBuilder, want: DesiredGuest) -> bool:
     ):
         return False
     modes = allowed_modes(builder, want)
+    if all(approval.scheduled_at is not None for approval in _approvals(builder, want.name)):
+        modes.discard(ChangeMode.ASK)  # They do not count when the guest is free either.
     return bool(modes - {ChangeMode.WINDOW}) or (bool(modes) and builder.window(want.windows)[0])
 
 
@@ -357,10 +359,14 @@ def allowed_modes(builder: PlanBuilder, want: DesiredGuest) -> set[ChangeMode]:
     if want.power is Power.STOPPED:
         modes.add(want.change_policy.of(POWER, Impact.DOWNTIME))
     allowed = {ChangeMode.DO, ChangeMode.WINDOW}
-    for approval in builder.orders.approvals.values():
-        if action_name(approval.action).subject == want.name and not approval.is_refusal:
-            allowed.add(ChangeMode.ASK)
+    if _approvals(builder, want.name):
+        allowed.add(ChangeMode.ASK)
     return modes & allowed
+
+
+def _approvals(builder: PlanBuilder, name: GuestName) -> list[Approve]:
+    given = builder.orders.approvals.values()
+    return [one for one in given if action_name(one.action).subject == name and not one.is_refusal]
 
 
 def _removed_later(builder: PlanBuilder) -> set[GuestName]:

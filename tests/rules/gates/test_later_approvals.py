@@ -112,3 +112,17 @@ def test_orders_are_taken_only_with_the_answer_or_within_a_known_limit():
         order_check.check(site(), plan, tonight())
     with pytest.raises(CommandError, match="no plan"):
         order_check.check(None, None, tonight()[:1])
+
+
+@pytest.mark.parametrize("lock", [None, "backup"])
+@pytest.mark.parametrize(("since", "trips"), [(b.NOW, False), (None, True)], ids=["later", "now"])
+def test_backup_of_an_approved_guest_does_not_change_what_the_fuse_counts(lock, since, trips):
+    inputs = site(*tonight(since=since)[:1])
+    wanted = [*inputs.desired.guests.values()][:4]
+    wanted[1:] = [replace(want, change_policy=b.ALLOW_ALL_CHANGES) for want in wanted[1:]]
+    found = [*inputs.observed.guests.values()][:4]
+    found[0] = replace(found[0], lock=lock)
+
+    plan = planner.plan(replace(inputs, desired=b.desired(*wanted), observed=b.observed(*found)))
+
+    assert bool(plan.fuses) is trips
