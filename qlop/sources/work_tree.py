@@ -1,4 +1,7 @@
-"""Read a person's clone as the daemon will read it after ``git add --all``, a commit and a push."""
+"""Read a person's clone as the daemon will read it after ``git add --all``, a commit and a push.
+
+Signatures and the size of the history are not checked, so the daemon may still refuse the commit.
+"""
 
 import contextlib
 import os

@@ -63,7 +63,10 @@ class Operations:
         return text_answer("a new cycle was requested", 202)
 
     async def _webhook(self, request: web.Request) -> web.Response:
-        """Start a fetch, if the sender knows the secret of the webhook."""
+        """Start a fetch, if the sender knows the secret of the webhook.
+
+        Each event also starts an update of the comments on pull requests.
+        """
         if self.webhook_secret is None:
             return text_answer("Set git.webhook_secret_file to use this webhook.\n", 404)
         if (request.content_length or 0) > authorization.BODY_BYTES_MAX:

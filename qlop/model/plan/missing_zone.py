@@ -2,6 +2,7 @@
 
 Without that key, times are in UTC. People mean local time, so a new window for the night would
 interrupt users by day. Older schedules may be written for UTC, and must neither move nor stop.
+Only the journal knows which schedules are older. After its loss, all schedules are new.
 """
 
 from collections.abc import Iterable, Iterator

@@ -173,6 +173,7 @@ def report(
     if asked is not None:
         active = active.until(asked)
         # A revert in the same push leaves no trace in the services of the whole.
+        # If the push edits that service in another way too, the reverted change may seem done.
         edited = {*active.services, *asked.services}
     caused, left, done_at = _caused(active, later, is_part=asked is not None)
     replaced: tuple[str, ...] = (

@@ -1,4 +1,7 @@
-"""Stop managing a guest that a person has released, by removing its owner mark."""
+"""Stop managing a guest that a person has released, by removing its owner mark.
+
+Older backups and snapshots of the guest still have the mark.
+"""
 
 from qlop.model.desired.state import DesiredGuest
 from qlop.model.guest.impact import Impact

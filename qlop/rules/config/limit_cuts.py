@@ -66,6 +66,7 @@ def lowered(
         share = 1.0 if changed & hot else 0.5
         if fields == _BALLOON and after.get("shares") != 0:
             share = 0.5  # PVE takes the memory only if the node is short of it.
+        # If the use is unknown, qlop assumes a high one, and may ask without need.
         assumed = old / 2 if fields == _CPU else before.get("memory", 512)
         harm, cut = "", (guest.vmid, f"{fields[0]} {old:.10g} {new:.10g}")
         if old == inf and new < _LEAST[unit]:
@@ -120,7 +121,10 @@ def with_harm(step: ProposedAction, limits: list[Lowered]) -> ProposedAction:
 def _limits(
     guest: ObservedGuest, have: GuestConfig, values: Numbers
 ) -> Iterator[tuple[str, str, tuple[str, ...], float]]:
-    """Yield the name, the unit, the fields and the value of each limit. No limit is ``inf``."""
+    """Yield the name, the unit, the fields and the value of each limit. No limit is ``inf``.
+
+    The manifest's ``shutdown.timeout`` is not stored in PVE, so qlop does not ask about a lower one.
+    """
     get, memory = values.get, values.get("memory", 512)
     yield "memory", "MiB", _MEMORY, memory
     yield "balloon", "MiB", _BALLOON, get("balloon") or memory

@@ -59,7 +59,10 @@ def _is_in_place(want: DesiredGuest, have: GuestConfig) -> bool:
 def stops_reboot(
     builder: PlanBuilder, want: DesiredGuest, guest: ObservedGuest, have: GuestConfig
 ) -> bool:
-    """Return whether a reboot would apply a pending change that ``writable`` holds."""
+    """Return whether a reboot would apply a pending change that ``writable`` holds.
+
+    An example is the detach of a disk that the manifest still has.
+    """
     pending = {*have.pending, *map(list_of, have.pending)}
     rules = (_shifted, _detaching) if pending else ()
     found = (names for rule in rules for names, _ in rule(builder, want, guest, have))

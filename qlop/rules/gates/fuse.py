@@ -171,7 +171,11 @@ def _on_objects(builder: PlanBuilder, losses: Losses) -> list[PlannedObject]:
 def _disruption_fuse(
     builder: PlanBuilder, losses: Losses, disruptions: frozenset[ActionId]
 ) -> TrippedFuse | None:
-    """Return the fuse that trips because the plan disrupts too many guests."""
+    """Return the fuse that trips because the plan disrupts too many guests.
+
+    If a person revokes the answer to a fuse, the remaining guests stop only if they still exceed
+    the limit.
+    """
     chains = (chain for chain in builder.actions.values() if not _is_for_later(builder, chain))
     actions = [
         one for chain in chains for one in chain if not is_agreed_replacement(builder.inputs, one)

@@ -17,7 +17,10 @@ REVERTED = "the manifest no longer requires a replacement"
 
 
 def reason(builder: PlanBuilder, want: DesiredGuest, old: ObservedGuest) -> str:
-    """Return why the replacement of ``old`` is no longer wanted, empty if it goes on."""
+    """Return why the replacement of ``old`` is no longer wanted, empty if it goes on.
+
+    A revert does not cancel ``qlop restore --swap``, because the swap comes from an order.
+    """
     if not has_all_disks(old):
         return ""
     newest = following.with_version(builder, want)

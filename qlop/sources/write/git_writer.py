@@ -44,7 +44,10 @@ class GitWriter:
         return await self.write_all(rules.as_bulk(editor))
 
     async def write_all(self, editor: BulkEditor) -> Written:
-        """Return one commit with all edits, and the texts of the first."""
+        """Return one commit with all edits, and the texts of the first.
+
+        If somebody else pushes first, the edits are made again on top of that commit.
+        """
         async with self._locked():
             head = await self._fetch()
             for _ in range(rules.ATTEMPTS):

@@ -25,7 +25,8 @@ _FILE: Final = "branches.json"
 class OwnBranches:
     """The branches of one cluster. Commands require the lock of the copy.
 
-    The server has all facts but two: the link of a branch, and that a branch has existed.
+    The server has all facts but two: the link of a branch, and that a branch has existed. So
+    after a takeover, a standby shows no links, and may push a deleted branch once more.
     """
 
     def __init__(self, copy: GitCopy) -> None:

@@ -240,6 +240,7 @@ def parse_answers(
 
 
 def _answer(request: RouteRequest, text: str) -> RouteAnswer:
+    """Return the result of a test request. Any web server on the port can pass this test."""
     if (line := _STATUS.match(text)) is None:
         is_late = _TIMED_OUT in text
         return RouteAnswer(result=RequestResult.NO_ANSWER if is_late else _refusal(request))

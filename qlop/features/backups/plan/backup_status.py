@@ -365,6 +365,7 @@ def _judge(
     since = needed_since(policy, now)
     is_late = newest is None or newest.taken_at + SKEW < since
     if is_late and policy.data_loss_max is None:
+        # During a suspension, qlop makes only one backup a day, and that backup is enough.
         is_late = not daily_backups.is_enough(builder, found.usable, policy.schedule, since)
     if found.backups and (last := found.backups[-1]).lacks_key:
         why = no_key_text(last.storage, last.key)

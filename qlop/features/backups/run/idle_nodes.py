@@ -21,6 +21,8 @@ class IdleNodes:
     """Finds the nodes on which PVE's scheduler has no backup job left to start.
 
     It remembers since when each node was seen online, with a quorum, and without such a task.
+    A command that reads the cluster only once finds no idle node. So its plan may lack a missed
+    backup that the daemon repeats.
     """
 
     def __init__(self) -> None:

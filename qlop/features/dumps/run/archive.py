@@ -98,6 +98,8 @@ class DumpFolder:
     async def read(self) -> Archive:
         """Return all dumps. Files and folders of other programs are ignored.
 
+        A dump whose description is invalid or too large is only reported, and is never deleted.
+
         Raises:
             PortError: if the storage can't be read. Then it is unknown which dumps exist.
         """

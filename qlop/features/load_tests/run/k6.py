@@ -22,7 +22,7 @@ POLL = timedelta(seconds=2.5)
 USAGE_EVERY_S = 10
 """PVE updates its figures every ten seconds."""
 USAGE_FROM_S = 20
-"""Earlier figures include time before the test."""
+"""Earlier figures include time before the test. So a short test may lack CPU and memory."""
 FAILURES_MAX = 5
 """After this many failed calls in a row, qlop stops waiting for the result."""
 

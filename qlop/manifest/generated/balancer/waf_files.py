@@ -70,6 +70,7 @@ http {{
   include {packages.FOLDER}/waf/*.conf;
 }}
 """
+"""While nginx receives a body of more than 1 MiB, the data is in a temporary file."""
 
 _QUIET, _REFUSE = "phase:1,pass,nolog", "phase:2,deny,log,auditlog,status:403"
 _TYPE = "SecRule REQUEST_HEADERS:Content-Type"

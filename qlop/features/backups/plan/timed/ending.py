@@ -164,7 +164,11 @@ def _doubt(builder: PlanBuilder, want: DesiredGuest, order: KeepSnapshot) -> str
 
 
 def _may_have_asked(builder: PlanBuilder, order: KeepSnapshot, deadline: datetime) -> bool:
-    """Return whether a guest that works now may have been down at the ``deadline``."""
+    """Return whether a guest that works now may have been down at the ``deadline``.
+
+    Without health checks, only a boot shows that. So the question about a silent guest agent ends
+    if the agent answers again without a boot.
+    """
     inputs = builder.inputs
     if health := inputs.observed.whole_health(order.vmid):
         return health.since >= deadline
