@@ -1001,6 +1001,7 @@ groups:
           description: Users probably can't reach the service. Run `qlop status`.
 
       - alert: QlopRouteHeld
+        # Many routes share this alert. Once firing, it ends with the last route, even a silenced one.
         expr: >-
           qlop_objects{kind="route", state="held"} > 0
           unless (qlop_objects{kind="route", state="held"}

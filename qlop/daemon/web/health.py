@@ -34,7 +34,10 @@ def why_not_alive(view: View) -> str:
 
 
 def why_not_ready(view: View) -> str:
-    """Return why the daemon can't do its work, empty if it can."""
+    """Return why the daemon can't do its work, empty if it can.
+
+    The daemon is also ready while the receiver of its messages is down.
+    """
     if view.cycle_error:
         return f"the last cycle has failed with {view.cycle_error}; see the log"
     if blind := _why_blind(view):

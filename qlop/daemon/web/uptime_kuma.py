@@ -2,6 +2,7 @@
 
 Uptime Kuma sends a message only when the state of a monitor changes. A monitor that shows an outage
 stays down if qlop dies, so each of the two questions has its own monitor.
+Both monitors need 0 retries. Otherwise an alarm may say "No heartbeat" and not name the guests.
 """
 
 import asyncio

@@ -70,6 +70,7 @@ def daily_growth(week: History) -> float | None:
 
     Each figure is compared with that of the day before, so nightly backups that are pruned again
     do not count. The median ignores single jumps.
+    A growth that has stopped is still returned for about three days.
     """
     changes = _changes(week, DAY_S)
     if not changes or max(changes) - min(changes) < _LASTING_S:

@@ -273,7 +273,11 @@ class Twins:
         return unknown
 
     def _restored_copies(self) -> Iterator[Copies]:
-        """Yield what people may have restored with "Unique", or from a guest that is unknown."""
+        """Yield what people may have restored with "Unique", or from a guest that is unknown.
+
+        The copy is compared with each guest that has its address. Names are compared only with the
+        guests whose node has failed before the restore.
+        """
         for task in self._recent_restores:
             copy = self._inputs.observed.guests.get(task.vmid) if task.vmid else None
             if copy is None or is_qlop(task.user, self._inputs.caller):

@@ -28,6 +28,7 @@ def seems_hung(
     """Return whether there is evidence that a whole VM hangs. Only then qlop advises a reset.
 
     Silent checks are no evidence: the VM may be rebooting, or may have another address.
+    Only a silent guest agent is evidence, so qlop advises no reset for a VM without an agent.
     """
     if troubled is not None and troubled.trouble is Trouble.HUNG:
         return not _refuses(health)  # Another machine may answer a check that passes.

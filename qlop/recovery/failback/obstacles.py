@@ -185,7 +185,10 @@ def _why_down(entry: Returning, guest: ObservedGuest, *, works: bool) -> str:
 
 
 def _has_answered(entry: Returning, guest: ObservedGuest) -> bool:
-    """Return False if the agent may never have been installed. Its silence is then no outage."""
+    """Return False if the agent may never have been installed. Its silence is then no outage.
+
+    If ``guests.json`` is damaged, the result is True, so each silent agent keeps the old disks.
+    """
     known = entry.builder.inputs.known_agents
     if known is None or guest.vmid in known:
         return True

@@ -18,7 +18,10 @@ BUILD: Final = timedelta(minutes=10)
 
 
 def predicted(guests: Sequence[Comeback], rate: float = ASSUMED_RATE) -> timedelta:
-    """Return the time until all guests work. Each storage takes one restore at a time."""
+    """Return the time until all guests work. Each storage takes one restore at a time.
+
+    The size of a VM on a Proxmox Backup Server is unknown, so its disks are assumed to be full.
+    """
     busy: dict[str, float] = {}
     for row in guests:
         end_s = max((busy.get(queue, 0.0) for queue in row.queues), default=0.0)

@@ -128,7 +128,10 @@ class Tracker:
         return problem.silenced is not None or self._starts.delays(problem)
 
     def _is_new(self, problem: Problem, outbox: Outbox) -> bool:
-        """Return whether a problem has to be sent. Note that a sent one is milder, or accepted."""
+        """Return whether a problem has to be sent. Note that a sent one is milder, or accepted.
+
+        An accepted problem is forgotten, so it gets no "Resolved".
+        """
         sent, level = outbox.reported.get(problem.key), max(problem.level, problem.near_level)
         if problem.accepted and problem.key not in self._present and level == problem.level:
             self._forget(problem.key, outbox)
@@ -234,7 +237,7 @@ class Tracker:
     def _updates(
         self, problems: Sequence[Problem], outages: Outages, outbox: Outbox, now_s: float
     ) -> list[Notice]:
-        """Return the sent outages that have had a new remedy for long enough."""
+        """Return the sent outages that have had a new remedy for long enough, unless silenced."""
         pending = {key: new for key, new in self._new_remedies.items() if key in outbox.reported}
         self._new_remedies = pending
         updates = []

@@ -3,6 +3,7 @@
 PVE shows the new address at once, but the VM gets it only at its next start. The manifest has the
 old one until the change is kept. From then on, these facts in ``Watched.values`` have it, and the
 VM appears with a pending address, as after a write of qlop (``adapters/pve/parsers/boot_record.py``).
+If the journal is lost, the checks use the new address, and fail until the next start of the VM.
 """
 
 from collections.abc import Mapping, Sequence

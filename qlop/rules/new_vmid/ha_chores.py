@@ -81,7 +81,10 @@ def _state(builder: PlanBuilder, guest: ObservedGuest, old: ObservedGuest) -> st
 def _resource(
     builder: PlanBuilder, guest: ObservedGuest, old: ObservedGuest, state: str
 ) -> Iterator[Command]:
-    """Yield the command that lets PVE HA manage the guest in use, with the options of the old one."""
+    """Yield the command that lets PVE HA manage the guest in use, with the options of the old one.
+
+    The comment of the old resource is not copied.
+    """
     if guest.ha_state == IGNORED and state != IGNORED:
         yield command("ha-manager", "set", sid_of(guest), "--state", state)
     if guest.ha_state:

@@ -21,6 +21,7 @@ from qlop.upkeep.lease import fence
 
 _DAY_S = 24 * 3600
 NOTICE_S = 14 * _DAY_S
+"""If PVE limits tokens to less than 42 days, the warning comes in the last third of that time."""
 TOKENS = "the expiry of the API token"
 VMIDS = "the datacenter option next-id"
 

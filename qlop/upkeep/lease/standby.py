@@ -4,6 +4,7 @@ The active daemon sends its new records, and then writes into the lease how far 
 happens before each change. So the standby knows whether its copy is complete, even if the active
 daemon is dead. With an incomplete copy it does not take over. The state files follow within
 seconds. They allow no change, so a takeover does not wait for them.
+If the journal of the active daemon is deleted, the standby takes over and sends its copy back.
 
 The active daemon never waits for the standby, whose failure would otherwise stop it. The two use
 their common secret instead of TLS, because certificates would expire.

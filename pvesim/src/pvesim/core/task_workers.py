@@ -94,6 +94,11 @@ def need_guest(world: World, task: Task, guest: Guest) -> None:
 
 
 def _resume(world: World, task: Task, worker: Worker) -> float:
+    """Run the next step of a task, and return the time until the one after it.
+
+    The step fails if the file of a loaded guest was moved or deleted. On a real PVE, the task
+    fails only when it reads that file again.
+    """
     loaded = world.loaded.get(task.upid, {}).values()
     gone = next((guest for guest in loaded if not _has(world, task, guest)), None)
     wait_s = next(worker) if gone is None else worker.throw(_missing(task, gone))

@@ -1,4 +1,7 @@
-"""Keep one machine running for each chosen VM that runs in the simulated cluster."""
+"""Keep one machine running for each chosen VM that runs in the simulated cluster.
+
+Containers always stay simulated.
+"""
 
 import base64
 import contextlib

@@ -133,6 +133,7 @@ def unpack(
     """Create ``folder`` from a tar.zst stream of the folder ``in_guest``.
 
     With ``has_top``, all names begin with a name for the folder itself.
+    The folder itself gets the mode 0700, so other users can read nothing in it.
 
     Raises:
         IncompleteError: if the stream is cut or damaged.

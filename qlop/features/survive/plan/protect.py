@@ -158,7 +158,11 @@ class GuestProtection:
         return helps and sum(free[one] for one in usable - late) < needed
 
     def plan(self) -> Held | Converged:
-        """Plan the next step."""
+        """Plan the next step.
+
+        Unfit nodes leave the rule even while an obstacle, such as a missing privilege,
+        holds the other steps. Such a node returns to the rule only after the obstacle has ended.
+        """
         wanted = self._wanted
         held = (
             self._remove_unfit_nodes()

@@ -85,7 +85,10 @@ class Table:
     has_transaction_ids: bool
     """Whether these columns contain no times."""
     defined_at: int
-    """The second in which a table of InnoDB was created, altered or renamed."""
+    """The second in which a table of InnoDB was created, altered or renamed.
+
+    In MySQL 8, two tables that were created in the same second can swap their names unnoticed.
+    """
 
     @property
     def bare_name(self) -> str:

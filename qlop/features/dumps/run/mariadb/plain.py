@@ -2,6 +2,10 @@
 
 A restore loads only tables and rows under a name that no client knows, and moves them to a free name.
 Triggers, routines, events and views can name their database, so only the original name gets them.
+A test therefore loads only tables and rows if the test guest has a database of that name.
+
+Another version of the server may refuse an account of the dump. For example, MySQL 8.4 refuses
+``mysql_native_password``, unless that plugin is on.
 """
 
 import contextlib

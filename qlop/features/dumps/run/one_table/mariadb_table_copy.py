@@ -1,4 +1,7 @@
-"""Restore one table of MariaDB or MySQL beside the existing one."""
+"""Restore one table of MariaDB or MySQL beside the existing one.
+
+The copy has the columns, indexes and partitions, but no triggers, foreign keys or table checks.
+"""
 
 import re
 from dataclasses import replace

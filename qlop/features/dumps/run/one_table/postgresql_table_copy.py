@@ -3,6 +3,7 @@
 A database of its own gets all definitions of the dump, and the rows of this table. So types,
 generated columns and partitions are as they were. One transaction then copies the values into a plain
 table, which has no constraints, indexes, defaults or triggers.
+qlop grants no privileges on the copy. Its owner, superusers and ``pg_read_all_data`` can read it.
 """
 
 import shlex
@@ -118,6 +119,7 @@ async def restore(job: TableJob) -> TableCopy:
         for one in shared
         if not (one.is_key or one.is_generated or one.is_identity)
     )
+    # Each sequence continues after the highest value in the table, and never goes back.
     numbers = [
         f"SELECT setval({literal(one.sequence)}, max({one.name})) FROM {table}"
         f" HAVING max({one.name}) >= (SELECT last_value FROM {one.sequence});"

@@ -111,7 +111,10 @@ def database(script: str, purpose: Purpose) -> list[str]:
 
 
 def own_name(name: str) -> str:
-    """Return a pattern for grep: the lines in which SQL may use the name of its database."""
+    """Return a pattern for grep: the lines in which SQL may use the name of its database.
+
+    Of the extensions that need this name, only pg_cron is detected.
+    """
     plain = re.sub(r"[^A-Za-z0-9_]+", ".+", name)
     qualified = rf"""(^|\W){plain}"?\s*\.\s*("[^"]+"|[^[:space:].,=()]+)\s*\."""
     return f"{qualified}|'{plain}'|current_(database|catalog)|^CREATE EXTENSION .*pg_cron"

@@ -23,7 +23,7 @@ READ_EVERY: Final = timedelta(minutes=10)
 WAITING_READ_EVERY: Final = timedelta(hours=1)
 SLOWEST_BYTES_PER_S: Final = 2 * 1024**2
 SILENCE_MIN: Final = {
-    Phase.WAITS: timedelta.max,
+    Phase.WAITS: timedelta.max,  # A backup that waits for another one is never reported.
     Phase.COPIES_VM: timedelta(minutes=30),
     Phase.UPLOADS: timedelta(hours=2),
     Phase.SILENT_COPY: timedelta(hours=6),
