@@ -23,6 +23,7 @@ LOG_BYTES_MAX = 256 * 1024
 CONFLICT = 75
 """The exit status if the guest is not in the state that the plan expects."""
 GROW_SCRIPT, MOUNT_SCRIPT = "grow_file_system.sh", "mount_disk.sh"
+"""If qlop's line in fstab has the UUID of another disk, the mount script makes it a comment."""
 MOUNT_PREFIX = "mount_"
 """In the statuses of a record, this tells the mount of a slot from its growth."""
 DISK_SCRIPTS = (GROW_SCRIPT, MOUNT_SCRIPT, "find_disk.sh")

@@ -192,7 +192,6 @@ finish_new_file_system() {
 }
 
 # Print fstab as it should be. Only qlop's own line for the path changes.
-# A line with another UUID becomes a comment, for example after a restore without the disk.
 new_fstab() {
     while IFS= read -r line || test -n "$line"; do
         if is_own_line "$line"; then
