@@ -290,13 +290,16 @@ def test_problem_stays_while_the_job_runs_only_on_another_node(tmp_path):
     site = damaged(tmp_path, vmid=str(OLD), node="pve1")
     assert "which saves only guests on pve1" in site.qlop(GOOD)
     run_as_root(site, status(site), "pvesh set"), site.qlop("backup db --storage nas --wait")
-    node = site.world.guests[NEW].node
 
-    assert f"job nightly saves only guests on pve1, and it is on {node}" in status(site)
-    site.call(
-        "POST", f"/nodes/{node}/qemu/{NEW}/migrate", target="pve1", online="1", **LOCAL_DISKS
-    )
-    site.wait(600)
+    def migrate(node, target):
+        path = f"/nodes/{node}/qemu/{NEW}/migrate"
+        site.call("POST", path, target=target, online="1", **LOCAL_DISKS)
+        site.wait(600)
+
+    migrate("pve1", "pve2")
+    assert "job nightly saves only guests on pve1, and it is on pve2" in status(site)
+
+    migrate("pve2", "pve1")
     assert PROBLEM not in status(site)
 
 
