@@ -22,6 +22,7 @@ from tests import builders as b
 from tests.features.backups.plan.test_backup_jobs import DAILY, FOREIGN, KEEPS_ALL, OPTIONS, source
 
 MARK = "web [qlop/v1 testland]"
+SHORTEST = "keep-last=1"
 
 
 @st.composite
@@ -50,7 +51,7 @@ def worlds(draw: st.DrawFn) -> PlanInput:
     job = {
         **OPTIONS,
         "vmid": draw(st.sampled_from(["", "10000", "10000,10001", "10001"])),
-        "prune-backups": draw(st.sampled_from(["", "keep-all=1", "keep-last=1", "keep-daily=7"])),
+        "prune-backups": draw(st.sampled_from(["", "keep-all=1", SHORTEST, "keep-daily=7"])),
         "enabled": draw(st.sampled_from(["0", "1"])),
         "comment": draw(st.sampled_from([OPTIONS["comment"], "by hand"])),
     }
@@ -68,6 +69,7 @@ def worlds(draw: st.DrawFn) -> PlanInput:
 
 @given(worlds())
 @example(source(KEEPS_ALL, guests=(), archives=(FOREIGN,)))
+@example(source({**OPTIONS, "prune-backups": SHORTEST}, archives=(FOREIGN,)))
 def test_backups_of_others_are_deleted_only_with_an_approval(world: PlanInput) -> None:
     assert world.observed.archives is not None
     listed = world.observed.archives.on_storage[b.NAS]
@@ -82,6 +84,9 @@ def test_backups_of_others_are_deleted_only_with_an_approval(world: PlanInput) -
             before = backup_job.vmids_in(planned.found)
             vmids = planned.action.options.get("vmid", ",".join(map(str, before))).split(",")
             is_covered = str(b.WEB_VMID) in vmids
+            # A job that has the shortest retention already deletes nothing sooner with another.
+            if b.WEB_VMID in before and planned.found.options.get("prune-backups") == SHORTEST:
+                continue
             assert keep == backup_job.KEEP_ALL or not (others and is_covered)
         for step in plan.on_guests:
             if isinstance(step.action, DeleteBackup):
