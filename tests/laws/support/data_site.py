@@ -337,7 +337,7 @@ class DataSite(OperatedSite):
     async def night(self) -> None:
         """The next scheduled backup is due. Nights last an hour, which is quicker to simulate."""
         guest, was_settled = self.guest(), self._is_settled
-        await self._wait(3600)
+        await self._wait(3600 + 60)  # In the first minute, each interruption waits for the job.
         if guest is not None and guest.is_running and was_settled and not self._is_managed():
             self.reached["doubt"] += 1
             is_dropped = self._in_job is guest and not self._is_in_job(guest)

@@ -290,7 +290,7 @@ class Site(OperatedSite):
 
     async def night(self) -> None:
         """The next scheduled backup is due. Nights last an hour, which is quicker to simulate."""
-        await self._wait(3600)
+        await self._wait(3600 + 60)  # In the first minute, each interruption waits for the job.
 
     async def swap(self) -> None:
         volume, seen = await self._check_choice(), await self._look()
