@@ -493,10 +493,10 @@ def _last_changes(view: View, guest: GuestRecord) -> list[Fields]:
     orders = guests.orders_for(view.orders(), guest)
     name = guest.name if guest.declared else str(guest.vmid)
     without_orders = replace(view, orders=tuple)  # The page has those of its node too.
+    actions: list[history.Entry] = []
     for since in (*(view.now - span for span in _RECENT_SPANS), None):
-        actions = history_query.entries(without_orders, name, since)
-        if len(actions) >= guests.CHANGES_SHOWN:
-            break
+        if len(actions) < guests.CHANGES_SHOWN:
+            actions = history_query.entries(without_orders, name, since)
     return guests.change_rows(history.with_orders(actions, orders), view.labels)
 
 
