@@ -369,8 +369,11 @@ def allowed_modes(builder: PlanBuilder, want: DesiredGuest) -> set[ChangeMode]:
 
 
 def _approvals(builder: PlanBuilder, name: GuestName) -> list[Approve]:
-    given = builder.orders.approvals.values()
-    return [one for one in given if action_name(one.action).subject == name and not one.is_refusal]
+    return [
+        approval
+        for approval in builder.orders.approvals.values()
+        if action_name(approval.action).subject == name and not approval.is_refusal
+    ]
 
 
 def _removed_later(builder: PlanBuilder) -> set[GuestName]:
