@@ -57,7 +57,7 @@ class Story:
 STORIES: dict[str, Story] = {}
 
 
-def story(*guests: str, since: str = "2.0.0", enter=adopted):
+def story(*guests: str, since: str = "2.1.0", enter=adopted):
     """Register a script, which runs on the inherited site with these guests."""
 
     def register(steps: Callable[[Script], None]) -> None:
@@ -582,7 +582,7 @@ def later_work(script: Script) -> None:
     script.look()
 
 
-@story("erp-app", since="2.1.0")
+@story("erp-app")
 def rollback(script: Script) -> None:
     site = script.site
     script.step("a bad update is rolled back")
@@ -603,7 +603,7 @@ def rollback(script: Script) -> None:
     script.look()
 
 
-@story("lis", "dc1", since="2.1.0")
+@story("lis", "dc1")
 def urgent_patch(script: Script) -> None:
     site = script.site
     site.sleep_through(420)
@@ -624,7 +624,7 @@ def urgent_patch(script: Script) -> None:
     script.look()
 
 
-@story("erp-app", "wiki", since="2.1.0", enter=watched)
+@story("erp-app", "wiki", enter=watched)
 def storage_space(script: Script) -> None:
     script.step("a script asks what fills the storages")
     script.site.sleep_through(120)
@@ -633,7 +633,7 @@ def storage_space(script: Script) -> None:
     script.look()
 
 
-@story("erp-app", "lis", since="2.1.0")
+@story("erp-app", "lis")
 def pipeline_with_a_window(script: Script) -> None:
     site = script.site
     site.add("cluster", WINDOW)
@@ -647,7 +647,7 @@ def pipeline_with_a_window(script: Script) -> None:
     script.look()
 
 
-@story("files", since="2.1.0")
+@story("files")
 def swap_with_a_data_disk(script: Script) -> None:
     script.step("the backup lacks a disk")
     script.run("qlop restore files --swap --yes --wait")
